@@ -33,7 +33,6 @@ from .order_interface import EngineHost
 from .ordered_ids import CallIds, OrderedIds
 from .pending_writes import WHOLE, RowId, TransactionSet
 from .raft_driver import RaftSequencer
-from .reader import SnapshotReader
 from .tickets import Outcome, error_of, lacks_quorum, not_attempted_error
 
 _LOSSES_BEFORE_TURNS = 2
@@ -167,18 +166,16 @@ class Grant:
     * `fresh`: the read index was applied after its call began.
     * `row`: the row that it has reserved.
     * `turn`: its place in `Turns`.
-    * `snapshot`: the snapshot that it reads.
     * `ids`: the ids of its call, which the next run takes over.
     """
 
-    __slots__ = ("fresh", "ids", "row", "snapshot", "turn")
+    __slots__ = ("fresh", "ids", "row", "turn")
 
     def __init__(self, ids: CallIds) -> None:
         self.ids = ids
         self.fresh = False
         self.row: RowId | None = None
         self.turn: Callable[[], None] | None = None
-        self.snapshot: SnapshotReader | None = None
 
 
 class Admission(AdmissionControl):
@@ -287,8 +284,6 @@ class Admission(AdmissionControl):
             plan.admission = Grant(grant.ids)
         if grant.row is not None and self._reserved.get(grant.row) is plan:
             del self._reserved[grant.row]
-        if grant.snapshot is not None:
-            grant.snapshot.close()
         if grant.turn is not None:
             self.turns.leave(grant.turn)
             self._host.wake()

@@ -8,8 +8,7 @@ from collections.abc import Callable
 from functools import partial
 
 from ...core.backends.sqlite.database import Changes
-from ...core.backends.sqlite.engine import StandaloneEngine
-from ...core.backends.tables.reader import TableReader
+from ...core.backends.sqlite.engine import LocalReader, StandaloneEngine
 from ...core.backends.tables.table import Table
 from ...core.base import limits
 from ...core.base.timer_ticks import TICK, Tick
@@ -87,13 +86,13 @@ class LogBypass:
             self._halt(_LOST)
         self._wake()
 
-    def commit(self, transaction: Commit[Table, TableReader]) -> int:
+    def commit(self, transaction: Commit[Table, LocalReader]) -> int:
         """Commit a transaction whose reads are valid, and return its ticket. Raises SomaError."""
         if (tick := TICK.get()) is None:
             return self._shared.commit(transaction)
         return self._commit_tick(transaction, tick)
 
-    def _commit_tick(self, transaction: Commit[Table, TableReader], tick: Tick) -> int:
+    def _commit_tick(self, transaction: Commit[Table, LocalReader], tick: Tick) -> int:
         """Store the due time that a timer has served atomically with its writes."""
         service, local = self._log.service, self._local
         schedule, due, term, _ = tick
@@ -127,7 +126,7 @@ class LogBypass:
                 ticks[schedule] = min(ticks[schedule], earlier)
 
 
-def _check_size(transaction: Commit[Table, TableReader], changes: Changes) -> None:
+def _check_size(transaction: Commit[Table, LocalReader], changes: Changes) -> None:
     """Apply the log's limits, so that a program does not begin to fail when a node joins."""
     rows = size = history_size = 0
     for table, pending in transaction.writes.items():

@@ -1,12 +1,11 @@
 """The readers of a cluster node's transactions: of pending writes, and of a snapshot."""
 
-from collections.abc import Callable, Iterable, Iterator, Mapping
-from typing import Any
+from collections.abc import Callable, Hashable, Iterable, Iterator, Mapping
 
 from ...core.backends.tables.read_set import ReadSet
 from ...core.backends.tables.reader import TableReader
+from ...core.backends.tables.snapshot import EarlierRows
 from ...core.backends.tables.table import Table
-from ...core.base import limits
 from ...core.storage.interface import ALL, KeyRange, NotFetched, RunPlan
 from ...core.storage.overlay import Overlay
 from ...core.storage.rows import Item, Key, TableEntry
@@ -82,58 +81,18 @@ class NodeReader(Overlay[Table]):
         yield from self.root.victims(table)
 
 
-class SnapshotReader(NodeReader):
-    """Reads the tables as they were at its creation, until `close`.
+class NodeSnapshotReader(NodeReader):
+    """Reads the tables as they were when `earlier` was created."""
 
-    `writes` holds the earlier entries of the rows that have changed since. If there are too many,
-    or a table is reloaded, the snapshot is `broken`.
-    """
+    __slots__ = ("earlier",)
 
-    __slots__ = ("_saved_rows", "_tables", "broken")
+    def __init__(self, root: TableReader, earlier: EarlierRows, plan: RunPlan) -> None:
+        super().__init__(root, earlier.entries, plan)
+        self.earlier = earlier
 
-    def __init__(self, root: TableReader, tables: Iterable[Table], plan: RunPlan) -> None:
-        super().__init__(root, {}, plan)
-        self._tables = [table for table in tables if not table.remote]
-        self._saved_rows = 0
-        self.broken = False
-        for table in self._tables:
-            table.watchers += (self._on_change,)
-
-    def _on_change(
-        self, table: Table, key: Key, old: TableEntry | None, new: TableEntry | None
-    ) -> None:
-        """Save the entry that a key had before its first change. `key` is None for a reload."""
-        if table.loading and key is not None:
-            return
-        if key is None or self._saved_rows >= limits.SNAPSHOT_ROWS:
-            self.broken = True
-        elif key not in self._changed(table) and not (new is None and self._has_expired(old)):
-            self._saved_rows += 1
-            self.write(table, key, None if self._has_expired(old) else old)
-
-    def _has_expired(self, entry: TableEntry | None) -> bool:
-        return entry is not None and 0 < entry.expires <= self.root.clock()
-
-    def key_version(self, table: Table, local: bool = False) -> tuple[Any, int]:
-        return self.root.key_version(table, local), self._saved_rows
-
-    def has_read_earlier_rows(self) -> bool:
-        """Return whether it may have returned an entry that is no longer the current one."""
-        reads = self.reads
-        ranges = (*reads.shapes, *(*part.tables for part in reads.parts))
-        if any(map(self._changed, ranges)):
-            return True
-        return any(key in self._changed(table) for table, key in reads.keys)
+    def key_version(self, table: Table, local: bool = False) -> Hashable:
+        return self.root.key_version(table, local), self.earlier.count
 
     def tolerate(self, writes: Mapping[Table, TableWrites]) -> Callable[[], None]:
-        self.broken = True  # it must see these writes, so it is validated like any other reader
-        self.close()
+        self.earlier.give_up()
         return self.root.tolerate(writes)
-
-    def close(self) -> None:
-        """Stop keeping earlier entries."""
-        for table in self._tables:
-            table.watchers = tuple(
-                watcher for watcher in table.watchers if watcher != self._on_change
-            )
-        self._tables = []

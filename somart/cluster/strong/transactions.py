@@ -13,6 +13,7 @@ from ...core.backends.sqlite.engine import LocalCommit, StandaloneEngine
 from ...core.backends.tables.log_tables import prepare_writes, provisional_key
 from ...core.backends.tables.read_set import ReadSet
 from ...core.backends.tables.reader import TableReader
+from ...core.backends.tables.snapshot import EarlierRows
 from ...core.backends.tables.table import Table
 from ...core.base.timer_ticks import TICK
 from ...core.errors import NO_QUORUM, UNAVAILABLE, UNKNOWN, SomaError
@@ -38,7 +39,7 @@ from .ordered_ids import OrderedIds
 from .pending_transaction import PendingTransaction
 from .pending_writes import WHOLE
 from .raft_driver import RaftSequencer
-from .reader import NodeReader, SnapshotReader
+from .reader import NodeReader, NodeSnapshotReader
 from .tickets import Outcome, Tickets, error_of
 
 Writes = Mapping[Table, TableWrites]
@@ -92,8 +93,8 @@ class StrongCommitter:
         grant = plan.admission
         # The rerun of a read-only handler reads a snapshot, which later writes do not invalidate.
         if grant is not None and plan.read_only and plan.runs and plan.mode is not Mode.ATOMIC:
-            grant.snapshot = SnapshotReader(root, self._local.tables, plan)
-            reader: NodeReader = grant.snapshot
+            earlier = plan.snapshot = EarlierRows(self._local.tables, root.clock)
+            reader: NodeReader = NodeSnapshotReader(root, earlier, plan)
         else:
             visible = self._pending.overlay if self.admission.speculates(plan) else {}
             reader = NodeReader(root, visible, plan)
@@ -178,7 +179,7 @@ class StrongCommitter:
         """See `Store.confirm`."""
         if reader.lacks_ids:
             raise Unplanned
-        snapshot = isinstance(reader, SnapshotReader) and not reader.broken
+        snapshot = isinstance(reader, NodeSnapshotReader) and not reader.earlier.broken
         if not (snapshot or reader.plan.mode is Mode.ATOMIC):
             self._validate_read_only(reader)
         try:
@@ -218,9 +219,10 @@ class StrongCommitter:
     @staticmethod
     def _validate(reader: NodeReader) -> None:
         """Raise Conflict if the committed rows that a run has read have changed since."""
-        if isinstance(reader, SnapshotReader) and reader.has_read_earlier_rows():
-            raise Conflict
-        reader.reads.validate()
+        if isinstance(reader, NodeSnapshotReader):
+            reader.earlier.validate(reader.reads)
+        else:
+            reader.reads.validate()
 
     def _sources(self, reader: NodeReader) -> dict[PendingTransaction, None]:
         """Return the pending transactions that write what a run has read.

@@ -402,7 +402,9 @@ class TransactionLoop:
                 plan.exclusive = may_lock and interleavings >= limits.OPTIMISTIC_RUNS
                 was_read_only = plan.read_only
                 try:
-                    retryable, interleavings = not interleavings, interleavings + 1
+                    # A run that only reads has a snapshot, so it need not keep others out.
+                    retryable = not interleavings or (plan.read_only and not plan.exclusive)
+                    interleavings += 1
                     ended = await self._run_once(owner, body, args, plan, turn, retryable)
                     interleavings = 0
                     # No lock is held while the commit becomes durable. A run that reads its
@@ -481,6 +483,9 @@ class TransactionLoop:
                     plan.read_only = not transaction.has_writes
                     plan.control = None if transaction.final else control
         finally:
+            if plan.snapshot is not None:
+                plan.snapshot.close()
+                plan.snapshot = None
             if self.admission is not None:
                 self.admission.leave(plan)
 

@@ -105,6 +105,10 @@ QUICK_MODES = (Mode.ATOMIC, Mode.MEMORY_ONLY)
 """The modes of a run that neither computes for long nor waits for anything but memory."""
 
 
+class OpenSnapshot(Protocol):
+    def close(self) -> None: ...
+
+
 class RunPlan:
     """What is known about a transaction before it runs. It is kept across the runs of one call.
 
@@ -119,6 +123,7 @@ class RunPlan:
       `Busy`, and `conflict` is the last of either kind.
     * `admission`: the state of `AdmissionControl` between `admit` and `leave`.
     * `control`: the caller's `RunControl`, until the call does something irrevocable.
+    * `snapshot`: what `Store.begin` has opened for the current run, and the run's end must close.
     """
 
     __slots__ = (
@@ -135,6 +140,7 @@ class RunPlan:
         "prefetches",
         "read_only",
         "runs",
+        "snapshot",
     )
 
     def __init__(
@@ -151,6 +157,7 @@ class RunPlan:
         self.conflict: Conflict | None = None
         self.admission: Any = None
         self.control: Any = None
+        self.snapshot: OpenSnapshot | None = None
 
 
 class AdmissionControl(Protocol):

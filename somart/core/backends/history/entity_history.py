@@ -139,8 +139,13 @@ class EntityRecords:
         self.past.forget(transaction, entity)
 
     def history(self, reader: Reader, entity: str) -> list[HistoryRecord]:
-        reader.get(self._table, entity)  # each transition writes this row, so it covers them all
-        return self.past.of(entity, self._clock())
+        state = reader.get(self._table, entity)  # each transition writes it, so it covers them all
+        records = self.past.of(entity, self._clock())
+        current = self._table.entry(entity)
+        if current is None or (state is not None and state.written >= current.written):
+            return records
+        # The reader has a snapshot from before the last transitions.
+        return [record for record in records if state is not None and record.at <= state.written]
 
     def is_new(self, entity: str) -> bool:
         return self.counts.is_new(entity)

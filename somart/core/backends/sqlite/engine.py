@@ -31,6 +31,7 @@ from ..tables.log_tables import final_key, prepare_writes, provisional_key
 from ..tables.read_set import ReadSet
 from ..tables.reader import TableReader
 from ..tables.row_cache import RowCache, size_of
+from ..tables.snapshot import EarlierRows, SnapshotReader
 from ..tables.table import HistorySink, Table
 from .disk_health import damaged_error
 from .disk_writer import Disk, LocalDisk
@@ -50,6 +51,8 @@ lazy from .bulk_loader import EmbeddedLoader
 lazy from .database import Changes, Database, DatabaseFactory, Row, Storage
 lazy from .old_data import unstored_counters
 lazy from .old_rows import encrypt_old_rows
+
+LocalReader = TableReader | SnapshotReader
 
 _DURABLE_RULES = SlotRules(persistent=True)
 _OWN_REVISIONS = 1 << 48
@@ -84,7 +87,7 @@ def wall_clock() -> int:
     return time.time_ns() // 1_000_000
 
 
-class StandaloneEngine(StoreOf[Table, TableReader]):
+class StandaloneEngine(StoreOf[Table, LocalReader]):
     """The engine of a single node. Without a data directory, all data is in memory only.
 
     `cache` limits the memory, in bytes, of tables that have a data directory. `alone` is false if
@@ -119,7 +122,7 @@ class StandaloneEngine(StoreOf[Table, TableReader]):
         self._ahead: dict[Table, DeferredWriter] = {}
         self.owns_deferred_tables = False
         """Whether ordinary commits write the tables of a `DeferredWriter`, which is idle."""
-        self.check_size: Callable[[Commit[Table, TableReader], Changes], None] | None = None
+        self.check_size: Callable[[Commit[Table, LocalReader], Changes], None] | None = None
         """May reject a commit once its rows are encoded."""
         self.attached: Changes = {}
         """Rows to store atomically with the next commit."""
@@ -379,15 +382,22 @@ class StandaloneEngine(StoreOf[Table, TableReader]):
         """See `Store.hints`."""
         return TableReader(self.clock)
 
-    def begin(self, plan: RunPlan) -> TableReader:
+    def begin(self, plan: RunPlan) -> LocalReader:
         """Return a reader that records its reads only if others can run before its commit."""
-        is_alone = plan.mode is Mode.ATOMIC or plan.exclusive
-        return TableReader(self.clock, None if is_alone else ReadSet())
+        if plan.mode is Mode.ATOMIC or plan.exclusive:
+            return TableReader(self.clock)
+        # A snapshot slows down writes a little, so a call gets one only if it is likely to need it.
+        if plan.read_only and (plan.mode is Mode.SLICED or plan.conflicts):
+            earlier = plan.snapshot = EarlierRows(self._tables.values(), self.clock)
+            commits = self.commits
+            unsettled = commits.last if commits.last > commits.settled else DURABLE
+            return SnapshotReader(earlier, self.clock, unsettled)
+        return TableReader(self.clock, ReadSet())
 
-    def commit(self, transaction: Commit[Table, TableReader]) -> int:
+    def commit(self, transaction: Commit[Table, LocalReader]) -> int:
         """Apply a transaction in memory, and queue it for the disk. See `Store.commit`."""
         # Nothing below suspends, so the reads are still valid when the writes are applied.
-        ticket = self.confirm(transaction.base)
+        ticket = self.confirm(transaction.base, transaction.writes.values())
         if transaction.writes:
             prepare_writes(transaction.writes, final_key, self.record_key)
             # Encoding can reject a value, so it comes before any table is changed.
@@ -399,8 +409,10 @@ class StandaloneEngine(StoreOf[Table, TableReader]):
                 return self.ticket_after(self.enqueue(changes, undo))
         return ticket
 
-    def confirm(self, reader: TableReader) -> int:
+    def confirm(self, reader: LocalReader, writes: Iterable[TableWrites] = ()) -> int:
         """See `Store.confirm`. What a reader has seen is true once it is durable."""
+        if isinstance(reader, SnapshotReader):
+            return self.ticket_after(reader.confirm(any(part.data for part in writes)))
         if reader.reads is not None:
             reader.reads.validate()
         return self.ticket_after(reader.wait_for)
@@ -409,14 +421,14 @@ class StandaloneEngine(StoreOf[Table, TableReader]):
         """Return a commit's ticket, or DURABLE if nothing remains to be waited for or checked."""
         return ticket if ticket > self.commits.settled or self.commits.failed else DURABLE
 
-    def changes(self, transaction: Commit[Table, TableReader]) -> Changes:
+    def changes(self, transaction: Commit[Table, LocalReader]) -> Changes:
         """Return the rows to store for a transaction. Raises SomaError for invalid values."""
         changes = {} if self.database is None else self._encoded(transaction, self.database)
         if self.check_size is not None:
             self.check_size(transaction, changes)
         return changes
 
-    def _encoded(self, transaction: Commit[Table, TableReader], database: Storage) -> Changes:
+    def _encoded(self, transaction: Commit[Table, LocalReader], database: Storage) -> Changes:
         changes: Changes = {}
         damaged = database.condition.damaged
         for table, pending in transaction.writes.items():
@@ -448,7 +460,7 @@ class StandaloneEngine(StoreOf[Table, TableReader]):
                 raise damaged_error(part.name)
 
     def apply(
-        self, transaction: Commit[Table, TableReader], replicated: Container[Table] = ()
+        self, transaction: Commit[Table, LocalReader], replicated: Container[Table] = ()
     ) -> Undo:
         """Apply a transaction's writes to the tables in memory, and return the undo record.
 
