@@ -72,7 +72,31 @@ def test_each_client_gets_half_of_what_the_others_leave():
     assert Lease(budget, "a").resize(limits.LIGHT_BYTES)
 
 
-def test_a_single_response_may_exceed_the_budget():
+def test_the_addresses_of_an_ipv6_network_are_one_client():
+    async def test():
+        async with small_node() as server:
+
+            def take(address):
+                request = Request("GET", "/blob", sender=address)
+                return server.site.lease_for(request).resize(MIB)
+
+            assert [take(f"2001:db8::{host}") for host in range(1, 4)] == [True, True, False]
+            assert take("2001:db8:1::1")
+
+    run(test)
+
+
+@pytest.mark.usefixtures("transport")
+def test_a_response_that_is_larger_than_the_budget_is_not_sent():
+    async def test():
+        async with serving(limits=ServeLimits(buffered_bytes=900_000), program=program()) as server:
+            status, _, body = await server.client().ask("GET", "/blob")
+            assert (status, b"max_buffered" in body) == (503, True)
+
+    run(test)
+
+
+def test_a_single_lease_may_exceed_the_budget():
     budget = ByteBudget(MIB)
     with Lease(budget, "a") as lease:
         assert lease.resize(5 * MIB)
