@@ -1,4 +1,4 @@
-"""A table's count, totals, export and selection agree with its pages, for each caller.
+"""A table's count, totals, export, selection, figures and charts agree with its pages.
 
 `pytest -s` prints what each trial has covered.
 """
@@ -8,11 +8,12 @@ import trio
 
 from somac.frontend import nodes as n
 from somac.frontend.ast_walk import rewrite
-from somac.pages import selections, table_queries, tables, ways
+from somac.pages import page_handlers, selections, table_queries, tables, ways
 from somac.pages.syntax import annotated
 from tests.runtime.pages.law.generator import generate
 from tests.runtime.pages.law.reports import ReportTrial
 from tests.runtime.pages.law.sights import Violation
+from tests.runtime.pages.law.twins import ThreeNodes
 from tests.support.soak_cases import soak_count
 
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(1800)]
@@ -20,12 +21,14 @@ pytestmark = [pytest.mark.slow, pytest.mark.timeout(1800)]
 STEPS = 8
 
 
-def run_trial(seed, place=None, column="rank"):
+def run_trial(seed, place=None, column="rank", scale=""):
     source, world = generate(seed, has_reports=True)
+    source += scale
     trial = ReportTrial(source.replace("name, tag, rank", f"name, tag, {column}"), world, seed)
     trio.run(trial.run, place, STEPS)
     print(f"seed {seed}:", dict(trial.counts))
-    assert trial.counts.keys() >= {"totals", "accepted", "rejected", "invalid filters"}
+    covered = {"totals", "accepted", "rejected", "invalid filters", "points of charts"}
+    assert trial.counts.keys() >= covered
 
 
 @pytest.mark.parametrize("count", [2, soak_count(40)])
@@ -39,6 +42,15 @@ def test_generated_reports_on_postgres(postgres_server, count):
     for seed in range(100, 100 + count):
         with postgres_server.database() as url:
             run_trial(seed, url)
+
+
+@pytest.mark.parametrize("count", [1, soak_count(8)])
+@pytest.mark.parametrize("consistency", ["strong", "causal", "eventual"])
+def test_generated_reports_on_a_cluster(tmp_path, consistency, count):
+    scale = f"scale {{ replicas: 3, consistency: {consistency}, tolerance: 1 }}"
+    serving = 3 if consistency == "strong" else 1  # another replica may lag behind the last write
+    for seed in range(200, 200 + count):
+        run_trial(seed, ThreeNodes(tmp_path / str(seed), serving), scale=scale)
 
 
 def test_a_computed_column_is_refused_unless_it_has_the_total(monkeypatch):
@@ -71,6 +83,12 @@ def export_as_the_system(way, name, *rest, route=ways.Way.route):
     return annotated(route(way, name, *rest), notes)
 
 
+def summary_as_the_system(page, handler=page_handlers.LoweredPage.handler):
+    route = handler(page)
+    notes = [n.Annotation("bypass_policies", ())] if route.name.startswith("summary") else []
+    return annotated(route, notes)
+
+
 def any_key(_query, listed):
     return listed
 
@@ -79,6 +97,7 @@ PLANTED_BUGS = {
     "totals ignore the filters": (tables, "totals_of", totals_of_all_rows, "totals"),
     "all matches ignore them": (selections.Selection, "asked", all_rows_as_matches, "all matches"),
     "an export ignores the policies": (ways.Way, "route", export_as_the_system, "export"),
+    "a chart ignores them": (page_handlers.LoweredPage, "handler", summary_as_the_system, "charts"),
     "an error drops the filters": (table_queries.PageQuery, "is_valid", n.Bool(True), "invalid"),
     "keys need not match": (table_queries.TableQuery, "matches_among", any_key, "reaches"),
 }

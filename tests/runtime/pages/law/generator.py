@@ -207,6 +207,12 @@ _REPORT = """
             button "Mark" Work.mark$n(selected)
         }
     }
+    page summary$n(org: Int) [GET "/items$n/summary", scan] {
+        figure "Rows" len($figured)
+        figure "Ranks" $figured |> sum_by(x => x.rank)
+        chart [$drawn] for x in items$n $where { name, rank }
+        chart for x in items$n $where { tag, rank }
+    }
 """
 _REPORT_ROWS = """
     for n in range(1000 + 100 * $n, 1070 + 100 * $n) {
@@ -222,7 +228,7 @@ _REPORT_ROWS = """
 def generate(seed, has_reports=False):
     """Return the source of a program, and its `World`.
 
-    With `has_reports`, each kind has more rows, and a page with totals, export and selection.
+    With `has_reports`, each kind has more rows, and totals, export, selection, figures and charts.
     """
     rng = Random(seed)
     has_tenant = rng.random() < 0.7
@@ -393,7 +399,7 @@ class _Kind:
 
 
 class _ReportedKind(_Kind):
-    """A kind of item whose only page is a report."""
+    """A kind of item whose only pages are a report and its summary."""
 
     def _slot_notes(self):
         return ["references(tag -> labels)", *self._some(["versioned(1d)"])]
@@ -413,6 +419,9 @@ class _ReportedKind(_Kind):
             summed=", ".join(["rank", *(x for x in self._fields if x in ("weight", "price"))]),
             where=f"where {' && '.join(tests)}" if tests else "",
             link=rng.choice(["", 'to "/{org}"']),
+            # With a tenant, no test of `org` keeps the other tenant's rows out of a figure.
+            figured=" |> ".join(["items$n.values", *(f"filter(x => {test})" for test in tests)]),
+            drawn=["bars", "lines"][self._number],
         )
 
     def seed(self):

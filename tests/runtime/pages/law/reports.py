@@ -2,7 +2,7 @@
 
 Paging through a table gives the rows that its caller can read and that match, as computed here. The
 count, the totals, the export and "all matches" agree with these, and a selection has no other row.
-With an invalid filter, none of them has any row.
+With an invalid filter, none of them has any row. Figures and charts have the unfiltered rows.
 """
 
 import csv
@@ -43,10 +43,13 @@ class Report:
         self._hides_high_ranks = "rank < 4" in table.rows.span.text
 
     def keys(self, slots, org, query):
-        """Return the keys of the rows that match a query, among those in some `slots`."""
+        return {str(row[self.key]) for row in self.rows(slots, org, query)}
+
+    def rows(self, slots, org, query):
+        """Return the rows that match a query, among those in some `slots`."""
         labels = {pair["left"]: pair["right"]["name"] for pair in slots["labels"]}
         rows = (pair["right"] for pair in slots[self.slot] if pair["right"]["org"] == org)
-        return {str(row[self.key]) for row in rows if self._matches(row, labels, query)}
+        return [row for row in rows if self._matches(row, labels, query)]
 
     def _matches(self, row, labels, query):
         texts = {"name": row["name"], "tag.name": labels.get(row["tag"], "")}
@@ -91,6 +94,7 @@ class ReportTrial:
                 org = self._rng.choice([1, 1, 2]) if step else 1
                 query = self._query(report) if step else {}
                 await self._step(report, org, query)
+                await self._check_summary(report, org)
                 if step % 4 == 0:
                     await self._check_typo(f"/{org}/{report.slot}", query)
 
@@ -139,6 +143,28 @@ class ReportTrial:
         if rows:
             self._check_totals(page, rows)
             await self._check_selection(report, org, query, first, keys)
+
+    async def _check_summary(self, report, org):
+        visible = await self._slots("visible")
+        rows, page = (
+            report.rows(visible, org, {}),
+            await self._show(f"/{org}/{report.slot}/summary"),
+        )
+        hidden = set(MARK.findall(page.source)) - sights.visible_marks(visible, str(org))
+        require(not hidden, f"the charts of {page.address} show the hidden texts {hidden}")
+        if page.status != 200 and not rows:  # the frame rejects an outsider
+            return
+        figures = page.texts(".ui-figures dd")
+        expected = [str(len(rows)), str(sum(row["rank"] for row in rows))]
+        require(figures == expected, f"{page.address} has the figures {figures}, not {expected}")
+        points = [
+            [cell.text for cell in x.select("th, td")] for x in page.document.select("tbody tr")
+        ]
+        by_name, by_tag = points[: len(rows)], points[len(rows) :]
+        is_same = sorted(by_name) == sorted([row["name"], str(row["rank"])] for row in rows)
+        has_same_ranks = [rank for _, rank in by_tag] == [rank for _, rank in by_name]
+        require(is_same and has_same_ranks, f"the charts of {page.address} have other rows")
+        self.counts["points of charts"] += len(points)
 
     async def _check_typo(self, path, query):
         typo = self._rng.choice(_TYPOS)

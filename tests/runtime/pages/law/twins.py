@@ -1,10 +1,13 @@
-"""A node in the test's process, with a cookie jar for each user, on any store."""
+"""A node or a cluster in the test's process, with a cookie jar for each user, on any store."""
 
 import json
 import re
 from contextlib import asynccontextmanager
 from datetime import date
+from itertools import cycle
+from pathlib import Path
 from random import Random
+from typing import NamedTuple
 from unittest.mock import patch
 from uuid import UUID
 
@@ -23,6 +26,7 @@ from somart.core.schema.deploy import Deploy
 from somart.core.std.numbers import randomness
 from somart.core.txn.outbox.job_outbox import decode_job
 from somart.postgres.database_node import DatabaseSettings, store_of
+from tests.backends.stores.embedded_cluster import embedded_nodes
 from tests.runtime.auth.served_programs import Answer
 from tests.support.exchanges import respond, whole_body
 
@@ -33,17 +37,41 @@ _TIME = re.compile(r"(\d{4}-\d\d-\d\d)T[\d:.]+Z")
 _RECENT_DAYS = 365
 
 
+class ThreeNodes(NamedTuple):
+    """A cluster, whose first `serving` nodes take the requests in turn."""
+
+    folder: Path
+    serving: int
+
+
 class Twin:
-    """`place` is a data directory, the URL of a database, or None for memory."""
+    """`place` is a data directory, the URL of a database, `ThreeNodes`, or None for memory."""
 
     def __init__(self, spec, place):
         self._spec, self._place = spec, place
-        self._site = self._app = None
+        self._sites = self._app = None
         self._cookies = {}
         self._chance = Random()
 
+    def running(self):
+        return self._cluster() if isinstance(self._place, ThreeNodes) else self._single_node()
+
+    def _opened_site(self, app, answers=None):
+        credentials = credentials_of(self._spec, None, _SECRET.encode(), _ENVIRONMENT)
+        options, log = SiteOptions(credentials=credentials), ServerLog(requests=False)
+        site = Site(app, served_cell(self._spec), options, log, idempotency_store=answers)
+        site.open()
+        return site
+
     @asynccontextmanager
-    async def running(self):
+    async def _cluster(self):
+        async with embedded_nodes(self._spec, self._place.folder, 3) as nodes:
+            self._app = nodes[0].app
+            self._sites = cycle([self._opened_site(x.app) for x in nodes[: self._place.serving]])
+            yield
+
+    @asynccontextmanager
+    async def _single_node(self):
         spec, is_remote = self._spec, isinstance(self._place, str)
         if is_remote:
             settings = DatabaseSettings(DatabaseUrl.of(self._place), None, None, 1 << 24)
@@ -51,11 +79,8 @@ class Twin:
         else:
             engine = StandaloneEngine(self._place)
         answers = IdempotencyStore(spec, engine)
-        credentials = credentials_of(spec, None, _SECRET.encode(), _ENVIRONMENT)
         with App(spec, engine) as self._app:
-            options, log = SiteOptions(credentials=credentials), ServerLog(requests=False)
-            self._site = Site(self._app, served_cell(spec), options, log, idempotency_store=answers)
-            self._site.open()
+            self._sites = cycle([self._opened_site(self._app, answers)])
             if not is_remote:
                 yield
                 return
@@ -71,7 +96,7 @@ class Twin:
         named = {"host": "localhost", "origin": "http://localhost", "cookie": cookie, **headers}
         raw = {name.encode(): value.encode() for name, value in named.items() if value}
         request = Request(method, address, raw, body.encode())
-        response = await respond(self._site, request, False, "127.0.0.1")
+        response = await respond(next(self._sites), request, False, "127.0.0.1")
         found = {name.lower(): value for name, value in response.headers}
         if "set-cookie" in found:
             name, _, value = found["set-cookie"].partition(";")[0].partition("=")
