@@ -21,6 +21,7 @@ from ..core.context.call_context import (
     SYSTEM,
     call_scope,
     fields_of,
+    name_of_user,
 )
 from ..core.errors import type_error
 from ..core.executor.transaction_loop import awaits_only_memory, memory_only
@@ -213,7 +214,9 @@ class LoginPages:
                 if awaits_only_memory(ready.method, ready.info.is_async)
                 else start
             )
-            with call_scope(ready.owner.soma_path, ready.info.name, str(caller.user), SYSTEM):
+            with call_scope(
+                ready.owner.soma_path, ready.info.name, name_of_user(caller.user), SYSTEM
+            ):
                 started = await app.run(ready.owner, True, body)
         if started is None:
             raise login_failed("this user is not admitted", "the [login] handler returned ()", 403)

@@ -7,6 +7,8 @@ entries that it writes (`backends/history/entity_history.py`).
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from contextvars import ContextVar
+from functools import lru_cache
+from ipaddress import ip_address
 from time import perf_counter
 from typing import Any, NamedTuple, Protocol
 
@@ -17,6 +19,7 @@ TIMER, LATER, PYTHON, BUS, OPERATOR = "timer", "later", "Python", "bus", "operat
 """Callers other than clients: an `every` or `after`, a job, the embedding Python program, another
 program on the bus, and an operator.
 """
+_USER_SUFFIX = " (user)"
 OPERATOR_ROLE = "soma:operator"
 """The role that opens the dashboard and all rows. No program has such a name by accident."""
 KEY_OPERATOR_ROLE = "operator"
@@ -130,8 +133,33 @@ def fields_of(caller: CallerIdentity | None) -> dict[str, Any]:
     return {"user": caller.user, "roles": list(caller.roles), "claims": caller.claims or {}}
 
 
+def is_address(name: str) -> bool:
+    """Return whether a caller's name is an IP address."""
+    try:
+        ip_address(name)
+    except ValueError:
+        return False
+    return True
+
+
+@lru_cache(maxsize=1_024)
+def name_of_user(user: str | None) -> str:
+    """Return the `by` of a user's call. An id that could be another caller's gets a suffix."""
+    if not user:
+        return ""
+    stem = user.partition(_USER_SUFFIX)[0]
+    is_ambiguous = stem in (TIMER, LATER, PYTHON, BUS, OPERATOR) or is_address(stem)
+    return user + _USER_SUFFIX if is_ambiguous else user
+
+
+def user_named(by: str) -> str:
+    """Return the user for whom `name_of_user` gives a name."""
+    user = by.removesuffix(_USER_SUFFIX)
+    return user if name_of_user(user) == by else by
+
+
 class CallContext:
-    """An external call. `by` is the user, else the client's address or a constant above.
+    """An external call. `by` is the `name_of_user`, else the client's address or a constant above.
 
     Policies apply to its `caller`, which is anonymous unless the entry point supplies one.
     """

@@ -9,7 +9,9 @@ from somart.core.context.call_context import BY_HAND, LATER, SYSTEM, Identity, c
 from somart.core.storage.rows import TableEntry
 from somart.core.txn.transaction import CURRENT
 from tests.backends.stores.engine_hosts import BACKENDS, host_of
+from tests.runtime.auth.served_programs import Served
 from tests.runtime.migrations.migration_programs import spec_of
+from tests.runtime.pages.visitor import Visitor
 from tests.support.programs import compile_text
 
 pytestmark = pytest.mark.slow
@@ -114,6 +116,25 @@ def test_no_address_is_shown(vet):
     vet.flip("root from 10.0.0.7", handler=BY_HAND)
     vet.flip(LATER)
     assert [x.split(":")[0] for x in vet.past("ann")[:3]] == ["system", "operator", "user"]
+
+
+def test_a_user_is_not_taken_for_another_caller_of_the_same_name():
+    routes = """
+        on enter(name: String) [POST "/login", public] { sign_in(name) }
+        on act() [POST "/act", user, bypass_policies] {
+            if !visits.has(1) { put("ann", 1) }
+            flip()
+        }
+        on latest() [GET "/latest", user, bypass_policies] {
+            visits.history(1, 100, ["stage"]) |> find(change => change.transition != ())
+        }
+        on put("""
+    user = Visitor(Served(SOURCE.replace("on put(", routes)))
+    for name in ("operator", "timer", "later", "10.0.0.7", "timer (user)", "ann (user)"):
+        user.api("POST", "/login", {"name": name})
+        user.api("POST", "/act", {})
+        change = user.api("GET", "/latest").json
+        assert (change["by"], change["author"]) == ("user", name)
 
 
 def test_a_gap_stands_for_transitions_that_are_not_retained(vet):

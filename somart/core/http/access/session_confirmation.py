@@ -25,7 +25,7 @@ from inspect import isawaitable
 from msgspec.structs import replace
 
 from ...context.access_checks import assigned
-from ...context.call_context import SYSTEM, call_scope
+from ...context.call_context import SYSTEM, call_scope, name_of_user
 from ...errors import SomaError
 from ...executor.transaction_loop import Body, Withdrawn, lock_free, memory_only
 from ...model.program_spec import HandlerInfo
@@ -101,7 +101,7 @@ class SessionConfirmation:
         body = lock_free(wraps(method)(lookup))
         with (
             assigned(CURRENT_SESSIONS, [session]),
-            call_scope(owner.soma_path, info.name, session.user, SYSTEM),
+            call_scope(owner.soma_path, info.name, name_of_user(session.user), SYSTEM),
         ):
             confirmation, roles = await app.run(owner, info.is_async, body, [known.argument])
         return confirmation, roles

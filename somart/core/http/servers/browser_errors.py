@@ -5,6 +5,7 @@ from contextlib import suppress
 from dataclasses import replace
 from urllib.parse import quote
 
+from ...context.call_context import name_of_user
 from ...errors import Blame, SomaError, as_soma_error
 from ...model.page_handlers import OPENING_OF
 from ...model.program_spec import HandlerInfo
@@ -156,7 +157,7 @@ class BrowserErrors:
             self._queue.release(exchange.permit)  # else rejections could fill the queue
             if opening is not None and not await self._passes(route.cell, opening, values, caller):
                 return None
-            by = caller.user or ""
+            by = name_of_user(caller.user)
             page = reply(await self._calls.invoke_queued(route.cell, redraw.name, args, by, caller))
         except RequestRejected, ValidationError:
             return None
@@ -171,7 +172,9 @@ class BrowserErrors:
         """Return whether a caller passes the checks of a route that need none of its input."""
         args = [values[name] for name in opening.params]
         try:
-            await self._calls.invoke_queued(cell, opening.name, args, caller.user or "", caller)
+            await self._calls.invoke_queued(
+                cell, opening.name, args, name_of_user(caller.user), caller
+            )
         except SomaError:
             return False
         return True

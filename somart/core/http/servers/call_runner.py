@@ -9,7 +9,7 @@ from msgspec.structs import replace
 
 from ...base import limits
 from ...base.secret_text import MASK
-from ...context.call_context import call_scope
+from ...context.call_context import call_scope, name_of_user
 from ...errors import UNAVAILABLE, SomaError
 from ...executor import reentrant_calls
 from ...executor.call_queue import CallQueue, Overloaded, Permit
@@ -131,7 +131,7 @@ class CallRunner:
         if is_large := len(request.body) > limits.LIGHT_BYTES:
             app.expect_long_input(owner, info.name)
         is_async, body = _wrapped(exchange, ready)
-        by = exchange.user or self._gate.address(request)
+        by = name_of_user(exchange.user) or self._gate.address(request)
         may_sign_out = app.sessions.table is not None
         sessions = await self._gate.revocable(exchange) if may_sign_out else ()
         with (

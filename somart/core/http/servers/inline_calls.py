@@ -7,6 +7,7 @@ from collections.abc import Callable, Sequence
 from functools import partial
 
 from ...context import trace_context
+from ...context.call_context import name_of_user
 from ...errors import as_soma_error
 from ..access.admission import REJECTIONS, passes_at_once
 from ..access.evidence import Confirmation
@@ -80,7 +81,7 @@ class InlineCalls:
         """Run a handler up to its commit. Return None if it has to wait after all."""
         exchange, ready, sessions = call
         site, args, caller = self._site, exchange.args or (), exchange.caller
-        by = (caller and caller.user) or site.gate.address(exchange.request)
+        by = (caller and name_of_user(caller.user)) or site.gate.address(exchange.request)
         exchange.enter_trace(site.log.structured)
         try:
             if not sessions:

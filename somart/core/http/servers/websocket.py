@@ -26,6 +26,7 @@ from ...base.byte_budget import Lease
 from ...base.listeners import RetryingListener
 from ...base.log_escaping import printable
 from ...context import trace_context
+from ...context.call_context import name_of_user
 from ...errors import SomaError, as_soma_error
 from ...txn.event_hub import GAP, Event, Subscription
 from ...txn.sessions import CURRENT_SESSIONS
@@ -214,7 +215,7 @@ class SocketAccess:
         site, exchange = self._site, self._exchange
         caller = (exchange.caller if exchange.handler.needs_caller else None) or NOBODY
         name = f"WS {exchange.handler.name}"
-        by, args = caller.user or exchange.request.sender, exchange.args or ()
+        by, args = name_of_user(caller.user) or exchange.request.sender, exchange.args or ()
         CURRENT_SESSIONS.set(site.gate.sessions(exchange))
         # The handler may send an event to a channel that only its result subscribes to.
         self._listen_on(None)

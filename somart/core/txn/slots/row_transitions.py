@@ -5,10 +5,9 @@ caller says from which time on the row has been visible.
 """
 
 from collections.abc import Iterator
-from ipaddress import ip_address
 from typing import Any, NamedTuple
 
-from ...context.call_context import BUS, BY_HAND, LATER, OPERATOR, PYTHON, TIMER
+from ...context.call_context import BUS, BY_HAND, LATER, PYTHON, TIMER, is_address, user_named
 from ...errors import invalid_value
 from ...storage.entities import DAYS, KEEP, HistoryRecord
 from ...values import Value
@@ -73,12 +72,8 @@ def transitions_since(
 
 def _author(record: HistoryRecord) -> Version:
     """Return a record's caller as a row's version has it, and so never a client's address."""
-    if record.handler.endswith(BY_HAND) or record.by == OPERATOR:
+    if record.handler.endswith(BY_HAND):
         return {"handler": BY_HAND}
     if record.by in _SYSTEM:
         return {}
-    try:
-        ip_address(record.by)
-    except ValueError:
-        return {"by": record.by}
-    return {"anonymous": True}
+    return {"anonymous": True} if is_address(record.by) else {"by": user_named(record.by)}
