@@ -48,7 +48,7 @@ def totals_of(scope: PageScope, query: TableQuery) -> tuple[s.Lines, n.ListLit]:
         lines.append(s.let(variable, pipe(groups, "sort_by", key) if code else groups))
         for field in fields:
             each = pipe(variable, "map", n.Lambda(_GROUP, _total(scope, rows, field, code)))
-            totals[field] = displayed(each) if code else pipe(each, "first")
+            totals[field] = each if code else pipe(each, "first")
     return lines, items(totals.get(name, n.Unit()) for name in shown if totals)
 
 
