@@ -26,7 +26,7 @@ from .columns import Cells, columns_in
 from .histories import history_of
 from .notices import document
 from .overviews import chart_of, figure_of
-from .page_scope import PageScope
+from .page_scope import PageScope, fixed_title
 from .rows import RowSource
 from .selections import Selection
 from .statements import branch_of
@@ -39,7 +39,7 @@ from .syntax import (
     placed_lines,
     without_notes,
 )
-from .table_queries import PageQuery, TableQuery
+from .table_queries import FILTER_FORMS, PageQuery, TableQuery
 from .tables import LoweredTable
 
 _TITLE, _PARTS = "_title", "_parts"
@@ -73,10 +73,14 @@ class LoweredPage:
         lines: s.Lines = [scope.view()]
         if state:
             params = [*(x for x in params if x not in state.own_filters), state.param]
-            lines += state.page_bindings()
+            lines += state.bindings_or_defaults()
         lines.append(s.let(_TITLE, s.text(label_of(n.Param(page.name, s.ANY)))))
-        lines.append(s.let(_PARTS, items(()), n.TypeRef(s.LIST.name, (s.ANY,))))
+        lines.append(s.let(_PARTS, items(()), s.list_of(s.ANY)))
         parts = self._lines(page.body.statements)
+        if state and state.own_filters:
+            lines.append(s.let(FILTER_FORMS, items(()), s.list_of(s.ANY)))
+            title = n.Assign(_TITLE, "=", replace(fixed_title(page)))
+            parts += state.after_error([title, n.Assign(_PARTS, "=", n.Name(FILTER_FORMS))])
         lines += (s.let(hint, n.Unit(), s.optional(s.STRING)) for hint in self._hints.values())
         notices = [*button.notice() for button in self._buttons]
         lines += [*parts, *document(scope, _TITLE, [*scope.link_up(), *notices], _PARTS)]

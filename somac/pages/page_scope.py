@@ -123,10 +123,8 @@ class PageScope:
             is_open = all(guard in guards for guard in annotations_of(other, USER, ROLE))
             parts = list(walk(other.body))
             if is_above and is_open and any(isinstance(part, n.Table) for part in parts):
-                titles = (x.value for x in parts if isinstance(x, n.Heading) and x.is_title)
-                fixed = (x for x in titles if isinstance(x, n.Str) and not names_in([x]))
-                title = next(fixed, s.text(label_of(n.Param(other.name, s.ANY))))
-                return [self.pages.draw("up", title, self._filled(other.routes[0].path))]
+                address = self._filled(other.routes[0].path)
+                return [self.pages.draw("up", fixed_title(other), address)]
         return []
 
     def address(self, suffix: str = "") -> n.Str:
@@ -166,6 +164,13 @@ class PageScope:
     def with_error_page(self, handler: n.Handler) -> n.Handler:
         has_own = any(note.word == REJECTED_TO for note in handler.named)
         return handler if has_own else annotated(handler, [self.error_handler])
+
+
+def fixed_title(page: n.Page) -> n.Str:
+    """Return the first title of a page that computes nothing, or else its name in words."""
+    titles = (x.value for x in walk(page.body) if isinstance(x, n.Heading) and x.is_title)
+    fixed = (x for x in titles if isinstance(x, n.Str) and not names_in([x]))
+    return next(fixed, s.text(label_of(n.Param(page.name, s.ANY))))
 
 
 def plain_param(param: n.Param) -> n.Param:

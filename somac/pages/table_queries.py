@@ -25,6 +25,8 @@ from .syntax import InvalidPage, builtin, choice, form_of, is_any_of, items, not
 
 FILTERS, QUERY = "_filters", "_query"
 """The variables with the form of all filters of a page, and with its value."""
+FILTER_FORMS = "_filter_forms"
+"""The variable with the drawn filters of a page that has its own."""
 ORDERS = ("asc", "desc")
 _STATE = ("q", "page", "sort", "dir")
 _LAST_PAGE = 100_000
@@ -68,15 +70,17 @@ class PageQuery(NamedTuple):
         own = (n.Let(x.name, s.field(QUERY, x.name), span=x.span) for x in self.own_filters)
         return [s.let(QUERY, valid), *own]
 
-    def page_bindings(self) -> s.Lines:
-        """Return the bindings of a page. Its figures and buttons must not get a wrong default."""
-        if not self.own_filters:
-            return self.bindings_or_defaults()
+    def after_error(self, only_filters: s.Lines) -> s.Lines:
+        """Return the code that runs `only_filters` if an own filter has lost its value.
+
+        After any error, all have their defaults, for which figures and buttons would be wrong.
+        """
         fields = s.field(FILTERS, "fields")
         texts = (s.field(s.field(fields, param.name), "text") for param in self.own_filters)
-        are_absent: list[n.Expr] = [s.equal(text, s.text("")) for text in texts]
-        is_usable = s.either(self.is_valid, reduce(s.both, are_absent))
-        return [s.require(is_usable, 422, s.text(_INVALID)), *self.bindings_or_defaults()]
+        is_given = s.either(*(s.binary(text, "!=", s.text("")) for text in texts))
+        has_forms = s.binary(FILTER_FORMS, "!=", items(()))  # the tables may be in an `if`
+        lines = [s.require(has_forms, 422, s.text(_INVALID)), *only_filters]
+        return [s.when(s.both(s.negated(self.is_valid), is_given), lines)]
 
 
 class TableQuery:

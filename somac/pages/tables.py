@@ -33,7 +33,7 @@ from .syntax import (
     texts,
     unknown_field,
 )
-from .table_queries import ORDERS, QUERY, PageQuery, TableQuery
+from .table_queries import FILTER_FORMS, ORDERS, QUERY, PageQuery, TableQuery
 from .totals import totals_of
 
 _PAGE_SIZE = 25
@@ -62,6 +62,9 @@ class LoweredTable:
         query, draw, options = self._query, self._pages.draw, self._rows.options
         rows, page, count, is_valid = map(self._local, ("rows", "page", "count", "is_valid"))
         lines, parts = query.form(self._own_filters)
+        if parts and self._state.own_filters:
+            lines.append(n.Assign(FILTER_FORMS, "+=", items(parts)))
+            parts = [builtin("last", FILTER_FORMS)]
         lines += [query.page_check(), *query.bindings(), *query.reading(), *query.order_checks()]
         # After an error in one filter, all have their defaults, and every row would match.
         lines.append(s.let(is_valid, self._state.is_valid))

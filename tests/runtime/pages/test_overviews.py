@@ -239,7 +239,11 @@ def test_an_amount_keeps_its_currency_in_a_history_and_in_an_export(clerk):
 def test_an_invalid_filter_never_resets_a_parameter_of_the_page(clerk):
     assert texts(clerk.get("/?amount_from=x"), ".ui-figures dd") == ["1"]
     assert texts(clerk.get("/?term=2"), ".ui-figures dd") == ["2"]
-    assert clerk.api("GET", "/?term=2&amount_from=x").status == 422
+    for query, field in (("term=2&amount_from=x", "amount_from"), ("term=x", "term")):
+        page = clerk.get(f"/?{query}")
+        assert (page.status, [*page.errors]) == (200, [field])
+        assert not page.document.select(".ui-figures, .ui-chart, table")
+        assert texts(page.press("Filter", term="2", amount_from=""), ".ui-figures dd") == ["2"]
 
 
 def test_rows_that_a_map_makes_have_the_labels_of_their_type(clerk):
