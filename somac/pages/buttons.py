@@ -241,11 +241,14 @@ class LoweredButton:
         return [s.let(_OUTCOME, n.Try(opening)), s.when(has_failed, [s.reject(403, message)])]
 
     def _if_offered(self, shown: n.Expr) -> n.Expr:
-        roles = s.field(self._scope.request, "roles")
+        request = self._scope.request
+        roles = s.field(request, "roles")
         tests: list[n.Expr] = [
             s.call("any", roles, n.Lambda("_role", is_any_of("_role", note.names)))
             for note in annotations_of(self._target.handler, ROLE)
         ]
+        if self._way.is_within_tenant() and (has_role := self._target.role_test(request)):
+            tests.append(has_role)
         if not self._selection and (allows := self._target.state_test()):
             # If the test itself fails, the route may still succeed, as it may after a login.
             is_possible = s.binary(s.field(n.Try(allows), "value"), "!=", n.Bool(False))
@@ -385,7 +388,10 @@ class LoweredButton:
                 lines.append(s.do(opening))  # a conflict would show the stored values
             bound = s.call("bind_form", _FORM, row or n.Unit(), VIEW)
             lines.append(s.let(VALUE, n.Propagate(bound)))
-        lines.append(s.let(RESULT, self._target.call()))
+        if self._selection and self._target.can_be_tried:
+            lines += self._selection.call(RESULT, self._target.call(), [*self._target.inputs])
+        else:
+            lines.append(s.let(RESULT, self._target.call()))
         if button.address:
             redirect = s.call("redirect", button.address, scope.address(), n.Int(303))
         else:

@@ -8,14 +8,16 @@
 `_query` has the table's filters as JSON. Both routes reject a key whose row does not match them.
 """
 
+from collections.abc import Sequence
+from dataclasses import replace
 from typing import cast
 
 from ..frontend import nodes as n
-from ..frontend.ast_walk import walk
+from ..frontend.ast_walk import rewrite, walk
 from ..frontend.syntax.shorthands import type_value, with_failures
 from ..workflows import syntax as s
 from .page_scope import PageScope
-from .syntax import InvalidPage, builtin, choice, interpolated, items, names_in, pipe
+from .syntax import InvalidPage, builtin, choice, interpolated, is_any_of, items, names_in, pipe
 from .table_queries import QUERY, PageQuery, TableQuery
 
 SELECTED = "selected"
@@ -25,6 +27,8 @@ _MOST_KEYS = 1000
 """One transaction handles them all, and a form has at most 10,000 fields."""
 _MOST_NAMED = 10
 _TEXTS, _KEY, _CHOSEN = "_texts", "_key", "_chosen"
+_OUTCOME, _MESSAGES, _POSITION = "_outcome", "_messages", "_position"
+_STATUSES_OF_ROWS = (403, 404, 409, 422)
 _HAS_CHANGED = "The selected rows have changed. Select them again."
 
 
@@ -77,18 +81,70 @@ class Selection:
 
     def summary(self) -> n.Expr:
         """Return the number of the selected rows, and the first column of the first ones."""
-        cells = self._query.cells
         labels: list[n.Expr] = [s.text("Selected")]
         values: list[n.Expr] = [builtin("len", SELECTED)]
         for column in self._query.columns[:1]:
-            first = pipe(_CHOSEN, "take", n.Int(_MOST_NAMED))
-            names = pipe(
-                pipe(first, "map", self.rows.function(cells.text(column))), "join", s.text(", ")
-            )
-            has_more = s.binary(builtin("len", SELECTED), ">", n.Int(_MOST_NAMED))
-            labels.append(cells.label(column))
-            values.append(s.binary(names, "+", choice(has_more, s.text(", …"), s.text(""))))
+            labels.append(self._query.cells.label(column))
+            values.append(self._names(_CHOSEN))
         return self._pages.draw("show", items(labels), items(values))
+
+    def _names(self, rows: str) -> n.Expr:
+        """Return the first column of the first rows in a variable."""
+        name = self.rows.function(self._query.cells.text(self._query.columns[0]))
+        names = pipe(
+            pipe(pipe(rows, "take", n.Int(_MOST_NAMED)), "map", name), "join", s.text(", ")
+        )
+        has_more = s.binary(builtin("len", rows), ">", n.Int(_MOST_NAMED))
+        return s.binary(names, "+", choice(has_more, s.text(", …"), s.text("")))
+
+    def _about(self, rows: n.Expr, message: n.Expr) -> n.Expr:
+        """Return a message that begins with the names of some rows, if they have any."""
+        if not self._query.columns:
+            return message
+        parts = items([self._names("_named"), message])
+        has_text = n.Lambda("_part", s.binary("_part", "!=", s.text("")))
+        joined = pipe(pipe(parts, "filter", has_text), "join", s.text(": "))
+        return n.Match(rows, (n.Arm((n.Binding("_named"),), None, joined),))
+
+    # --- the call ---
+
+    def call(self, result: str, call: n.Call, inputs: Sequence[str]) -> s.Lines:
+        """Return the code that binds the `result` of a route, or names the row that it rejects.
+
+        After a rejection, it tries the route without any row, and then with each row alone. The
+        first row that gets the same message is named, unless no attempt succeeds: then the caller
+        or the `inputs` are at fault. The post fails in any case, which undoes the attempts.
+        """
+
+        def with_other_keys(node: n.Node) -> n.Node:
+            return n.Name("_keys") if node == n.Name(SELECTED) else replace(node)
+
+        rows, message = self.rows, s.field(_OUTCOME, "message")
+        alone = pipe(_CHOSEN, "map", rows.function(items([rows.field(rows.keys[0])])))
+        attempt = n.Lambda("_keys", s.field(n.Try(rewrite(call, with_other_keys)), "message"))
+        has_succeeded = builtin("contains", _MESSAGES, s.text(""))
+        is_of_row = s.both(has_succeeded, s.binary(_POSITION, ">", n.Int(0)))
+        rejected = pipe(pipe(_CHOSEN, "drop", s.binary(_POSITION, "-", n.Int(1))), "take", n.Int(1))
+        rejections: s.Lines = [s.let("_message", self._about(rejected, message))]
+        for status in _STATUSES_OF_ROWS:
+            is_other = s.binary(s.field(_OUTCOME, "status"), "!=", n.Int(status))
+            rejections.append(s.require(is_other, status, n.Name("_message")))
+        search = [
+            s.let(_MESSAGES, pipe(s.binary(items([items(())]), "+", alone), "map", attempt)),
+            s.let(_POSITION, builtin("index_of", _MESSAGES, message)),
+            s.when(is_of_row, rejections),
+        ]
+        statuses = items(map(n.Int, _STATUSES_OF_ROWS))
+        needs_name: n.Expr = builtin("contains", statuses, s.field(_OUTCOME, "status"))
+        if inputs:  # the error of an input stays at its control
+            needs_name = s.both(
+                needs_name, s.negated(is_any_of(s.field(_OUTCOME, "field"), inputs))
+            )
+        return [
+            s.let(_OUTCOME, n.Try(call)),
+            s.when(needs_name, search),
+            s.let(result, n.Propagate(n.Name(_OUTCOME))),
+        ]
 
     # --- the keys ---
 
@@ -120,7 +176,9 @@ class Selection:
         too_many = interpolated(["Select at most ", limit, " rows."])
         parsed = pipe(_TEXTS, "map", n.Lambda(_KEY, self._parsed()))
         chosen_keys = pipe(_CHOSEN, "map", rows.function(rows.field(rows.keys[0])))
-        is_same = s.equal(builtin("sort", chosen_keys), builtin("sort", SELECTED))
+        is_same = s.equal(builtin("sort", "_chosen_keys"), builtin("sort", SELECTED))
+        is_chosen = builtin("contains", "_chosen_keys", rows.field(rows.keys[0]))
+        changed = rows.where(self._listed(), s.negated(is_chosen))
         return [
             s.let(QUERY, state),
             *self._query.bindings(),
@@ -130,7 +188,8 @@ class Selection:
             s.require(is_few, 422, too_many),
             s.let(SELECTED, builtin("distinct", parsed), s.list_of(self._key_type)),
             s.let(_CHOSEN, self._query.matches_among(self._listed())),
-            s.require(is_same, 409, s.text(_HAS_CHANGED)),
+            s.let("_chosen_keys", chosen_keys),
+            s.require(is_same, 409, self._about(changed, s.text(_HAS_CHANGED))),
         ]
 
     def _parsed(self) -> n.Expr:

@@ -27,7 +27,9 @@ class StateField:
         pages, name = self._pages, self._machine.name
         if (reader := pages.shared.get((self._cell.name, name))) is None:
             body = s.block([s.do(builtin("get_status", "_key", s.text(name)))])
-            key_type = s.plain(slots_of(self._cell)[_slot_of(self._machine)].type.args[0])
+            slot = slot_of_states(self._cell, self._machine)
+            assert slot is not None
+            key_type = s.plain(slot.type.args[0])
             handler = n.Handler(f"_{name}_of", (n.Param("_key", key_type),), (), body, s.STRING)
             reader = pages.output.add_handler(self._cell, handler, keyword_span(self._machine))
             pages.shared[self._cell.name, name] = reader
@@ -55,15 +57,16 @@ def state_fields(pages: CellPages, holders: Collection[n.Slot]) -> dict[str, Sta
     for cell in pages.program.live:
         machines: list[n.Machine | n.Workflow] = [*sections(cell, n.Machine)]
         for machine in (*machines, *sections(cell, n.Workflow)):
-            slot = slots_of(cell).get(_slot_of(machine))
+            slot = slot_of_states(cell, machine)
             if any(slot is holder for holder in holders):
                 fields[machine.name] = StateField(pages, cell, machine)
     return fields
 
 
-def _slot_of(machine: n.Machine | n.Workflow) -> str:
+def slot_of_states(cell: n.Cell, machine: n.Machine | n.Workflow) -> n.Slot | None:
+    """Return the slot that a machine names in `rows(slot)`."""
     names = (name for note in machine.properties if note.name == ROWS for name in note.args)
-    return next((name.value for name in names if isinstance(name, n.Str)), "")
+    return slots_of(cell).get(next((name.value for name in names if isinstance(name, n.Str)), ""))
 
 
 def _states_of(machine: n.Machine | n.Workflow) -> Iterator[str]:

@@ -6,11 +6,14 @@ from functools import cached_property
 from somart.core.model.stored_types import MAX_SUBFORM_DEPTH
 
 from ..frontend import nodes as n
+from ..frontend.ast_walk import rewrite
 from ..frontend.base import limits
 from ..frontend.base.spelling import nearest
 from ..frontend.catalogue.builtins import Effect
+from ..frontend.declarations.tenant_roles import tenant_declarations
 from ..frontend.expansion.constant_defaults import as_argument
 from ..frontend.expansion.wire_notes import SOURCES, WIRE
+from ..frontend.program import handlers_of
 from ..frontend.syntax.printer import params_text
 from ..resolve.access.policies import BYPASS
 from ..resolve.access.tenant_scopes import ALL_TENANTS
@@ -24,10 +27,26 @@ from .cell_pages import CellPages
 from .declared_types import whole
 from .later_checks import IS_REFUSED, checks_handler
 from .opening_checks import OpeningChecks
-from .syntax import InvalidPage, annotated, annotations_of, keyword_span, without_notes
+from .route_roles import roles_for
+from .syntax import (
+    InvalidPage,
+    annotated,
+    annotations_of,
+    builtin,
+    items,
+    keyword_span,
+    without_notes,
+)
 
 VALUE = "_entered"
 """The variable with the valid input of the form."""
+_REVERSIBLE = (
+    Effect.TRANSACTIONAL
+    | Effect.REPEATABLE
+    | Effect.READ_JOBS
+    | Effect.RANDOM
+    | Effect.INDIRECT_CALL
+)
 
 
 class Target:
@@ -197,6 +216,28 @@ class Target:
             return None
         args = (self.given[param.name] for param in handler.params)
         return s.call(f"{self.cell.name}.{handler.name}", *args)
+
+    def role_test(self, request: str) -> n.Expr | None:
+        """Return the test that the caller's role in the page's tenant can use the route."""
+        pages = self._pages
+        if not (roles := roles_for(pages.program, handler_body(self.cell, self.handler))):
+            return None
+        ((owner, tenant),) = tenant_declarations(pages.program)
+        shared = owner.name, tenant.role
+        if shared not in pages.shared:
+            # Like a policy, it reads the memberships that its caller may be unable to read.
+            params = tuple(rewrite(x, replace) for x in handlers_of(owner)[tenant.role].params)
+            body = s.block([s.do(s.call(tenant.role, *(param.name for param in params)))])
+            helper = n.Handler("_role_on_page", params, (BYPASS,), body)
+            pages.shared[shared] = pages.output.add_handler(owner, helper, tenant.generated_span)
+        role = s.call(f"{owner.name}.{pages.shared[shared]}", request, pages.tenant)
+        return builtin("contains", items(map(replace, roles)), role)
+
+    @property
+    def can_be_tried(self) -> bool:
+        """Whether a call of the route leaves no trace and tells no secret if it is rolled back."""
+        effects = self._pages.effects_of_call(self.name)
+        return not (self.has_secret_messages or effects & ~_REVERSIBLE)
 
     def state_test(self) -> n.Call | None:
         """Return a call that tells whether the state allows the route's first transition."""

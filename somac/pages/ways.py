@@ -71,6 +71,19 @@ class Way:
             guards.append(s.let("_", builtin(WITHIN_TENANT, n.Unit())))
         return [s.when(n.Bool(True), guards)]
 
+    def is_within_tenant(self) -> bool:
+        """Return whether the goal is evidently confined to the tenant of the page's variable."""
+        is_within = False
+        for part in self._scope.page.body.statements:
+            match part:
+                case n.Let(_, n.Call(name, (key,))) if name == WITHIN_TENANT:
+                    is_within = isinstance(key, n.Name)
+                case _ if WITHIN_TENANT in names_in([part]):
+                    is_within = False
+            if self.leads_into(part):
+                break
+        return is_within
+
     def leads_into(self, node: n.Node) -> bool:
         return any(inner is self._goal for inner in walk(node))
 

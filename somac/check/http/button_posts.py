@@ -24,10 +24,12 @@ def check_button_posts(context: CheckContext) -> Iterator[Diagnostic]:
         if body.handler is None or body.handler.page_role != n.BUTTON_POST:
             continue
         nodes = context.effects.resolution.nodes(body)
-        *_, route_call = (x.value for x in nodes if isinstance(x, n.Let) and x.name == "result")
-        assert isinstance(route_call, n.Call)
+        *_, route_call = filter(None, map(_result_call, nodes))
         for node in nodes:
-            if node is route_call or not isinstance(node, n.Call | n.Method):
+            if not isinstance(node, n.Call | n.Method):
+                continue
+            # A rejected selection repeats the call, to find the row that is at fault.
+            if (node.name, node.span) == (route_call.name, route_call.span):
                 continue
             if node.name == BIND_FORM:
                 route = context.effects.resolution.callee(body, route_call)
@@ -36,6 +38,14 @@ def check_button_posts(context: CheckContext) -> Iterator[Diagnostic]:
             if combined(context.effects.within(body, [node])) & Effect.CHANGES:
                 message = "this changes something, and only the route of a button may do that"
                 yield error("E631", "invalid_route", message, node, "move it into the route")
+
+
+def _result_call(node: n.Node) -> n.Call | None:
+    """Return the call in a statement of the kind with which a post calls its route."""
+    match node:
+        case n.Let("result", n.Call() as call) | n.Let("_outcome", n.Try(n.Call() as call)):
+            return call
+    return None
 
 
 def _unfilled_fields(

@@ -86,7 +86,7 @@ def test_totals_cover_all_matches_in_the_notation_of_their_column(served):
 def test_each_currency_has_its_own_total(firm):
     for code, amount in (("EUR", 1), ("CHF", 2), ("EUR", 4)):
         firm.add("fees", code=code, amount=amount)
-    assert firm.ann.get(f"/{firm.id}/fees").texts("tfoot td")[-1] == "2 CHF, 5 EUR"
+    assert firm.ann.get(f"/{firm.id}/fees").texts("tfoot .ui-number > div") == ["2 CHF", "5 EUR"]
 
 
 def test_a_range_includes_its_ends_and_the_whole_last_minute(firm):
@@ -323,6 +323,25 @@ def test_a_key_outside_the_query_rejects_the_whole_selection(served, firm):
         assert (rejected.status, "Select them again" in rejected.source) == (409, True)
         assert firm.page(payment="open").select("Remind", own, key).status == 409
     assert firm.page().column(REMINDERS) == ["0", "0"]
+
+
+def test_a_rejected_selection_names_the_row_that_no_longer_matches(firm):
+    keys = [firm.invoice(number) for number in "ABC"]
+    form = firm.page(payment="open").select("Remind", *keys)
+    firm.page().press("Pay", "B")
+    assert "B: The selected rows have changed. Select them again." in form.press("Remind").source
+
+
+def test_a_rejected_selection_names_the_row_that_its_route_rejects(firm):
+    keys = [
+        firm.invoice(number, reminders=sent) for number, sent in zip("ABC", (0, 9, 0), strict=True)
+    ]
+    rejected = firm.page().select("Remind", *keys).press("Remind")
+    assert (rejected.status, rejected.errors) == (409, {"": "B: That is enough"})
+    assert firm.page().column(REMINDERS) == ["0", "9", "0"]
+    payer = firm.add("people", name="Ann")
+    rejected = firm.page().select("Assign", *keys).press("Assign", payer=payer, note="never")
+    assert rejected.errors == {"": "Not now"}
 
 
 def test_a_selection_keeps_its_keys_through_the_rejection_of_its_form(firm):
