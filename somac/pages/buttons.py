@@ -248,11 +248,10 @@ class LoweredButton:
             for note in annotations_of(self._target.handler, ROLE)
         ]
         if self._way.is_within_tenant() and (has_role := self._target.role_test(request)):
-            tests.append(has_role)
+            tests.append(_unless_false(has_role))
         if not self._selection and (allows := self._target.state_test()):
-            # If the test itself fails, the route may still succeed, as it may after a login.
-            is_possible = s.binary(s.field(n.Try(allows), "value"), "!=", n.Bool(False))
-            tests.append(s.either(*filter(None, [self._lacks_login()]), is_possible))
+            # The route may still succeed after a login.
+            tests.append(s.either(*filter(None, [self._lacks_login()]), _unless_false(allows)))
         return choice(reduce(s.both, tests), shown, items(())) if tests else shown
 
     # --- the form ---
@@ -460,6 +459,14 @@ class LoweredButton:
             rows.finder = self._add(n.Handler(name, params, (), body))
         call = s.call(rows.finder, *(param.name for param in params))
         return [n.Let(rows.row, call, span=rows.name.span)]
+
+
+def _unless_false(test: n.Expr) -> n.Expr:
+    """Return a test that also holds if it fails, since the route may succeed all the same.
+
+    The access table and the prover skip a button's `try`, which only decides how the page looks.
+    """
+    return s.binary(s.field(n.Try(test), "value"), "!=", n.Bool(False))
 
 
 def _is_no_fault() -> n.Expr:

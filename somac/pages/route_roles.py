@@ -94,7 +94,8 @@ class _RouteRoles:
         if operation.effects & Effect.TRANSITION:
             machines = sections(cell, n.Machine)
             slots = [slot_of_states(cell, machine) for machine in machines]
-            return _union(slot and _writers(cell, slot, ["update"]) for slot in slots) or None
+            writers = (_writers(cell, slot, ["update"]) if slot else None for slot in slots)
+            return _union(writers) or None
         return None
 
 

@@ -129,7 +129,7 @@ class Selection:
         for status in _STATUSES_OF_ROWS:
             is_other = s.binary(s.field(_OUTCOME, "status"), "!=", n.Int(status))
             rejections.append(s.require(is_other, status, n.Name("_message")))
-        search = [
+        search: s.Lines = [
             s.let(_MESSAGES, pipe(s.binary(items([items(())]), "+", alone), "map", attempt)),
             s.let(_POSITION, builtin("index_of", _MESSAGES, message)),
             s.when(is_of_row, rejections),

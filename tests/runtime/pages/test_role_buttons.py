@@ -2,6 +2,8 @@
 
 import pytest
 
+from somac.load import load_text
+from somac.verify.access_table.recording import table_of
 from tests.runtime.auth.served_programs import Served
 from tests.runtime.pages.visitor import Visitor
 
@@ -74,3 +76,7 @@ def test_a_role_sees_only_the_buttons_that_it_can_use():
         "Reader": {"Remark", "Flag"},
     }
     assert user.api("POST", "/api/bills", {"org": 1, "note": "Mine"}).status == 403
+
+
+def test_reading_the_role_is_no_bypass_in_the_access_table():
+    assert not table_of(load_text(SOURCE).program).routes["Books.bill_list"].bypassed
