@@ -29,7 +29,7 @@ from .later_checks import IS_REFUSED
 from .notices import RESULT, Notice
 from .page_scope import PageScope, plain_param, queried
 from .rows import RowSource
-from .selections import KEYS_FIELD, SELECTED, Selection
+from .selections import KEYS_FIELD, NAMED_MESSAGE, SELECTED, Selection
 from .shown_values import ARGUMENTS, arguments_digest, stored_part
 from .statements import with_discards
 from .syntax import (
@@ -235,10 +235,17 @@ class LoweredButton:
         if (opening := self._target.opening()) is None:
             return []
         message: n.Expr = s.text(IS_REFUSED)
+        rejection: s.Lines = []
         if not self._target.has_secret_messages:
             message = choice(_is_no_fault(), s.field(_OUTCOME, "message"), message)
+            if self._selection and SELECTED in names_in([opening]):
+                named = self._selection.naming(
+                    opening, _OUTCOME, [s.reject(403, n.Name(NAMED_MESSAGE))]
+                )
+                rejection.append(s.when(_is_no_fault(), named))
+        rejection.append(s.reject(403, message))
         has_failed = s.is_present(s.field(_OUTCOME, "error"))
-        return [s.let(_OUTCOME, n.Try(opening)), s.when(has_failed, [s.reject(403, message)])]
+        return [s.let(_OUTCOME, n.Try(opening)), s.when(has_failed, rejection)]
 
     def _if_offered(self, shown: n.Expr) -> n.Expr:
         request = self._scope.request

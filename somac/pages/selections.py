@@ -23,6 +23,8 @@ from .table_queries import QUERY, PageQuery, TableQuery
 SELECTED = "selected"
 KEYS_FIELD = n.Param("_selected", s.list_of(s.STRING), items(()))
 """The field of the confirmation's form that has the keys."""
+NAMED_MESSAGE = "_named_message"
+"""The variable with the message of a rejection, after the name of its row."""
 _MOST_KEYS = 1000
 """One transaction handles them all, and a form has at most 10,000 fields."""
 _MOST_NAMED = 10
@@ -109,41 +111,42 @@ class Selection:
     # --- the call ---
 
     def call(self, result: str, call: n.Call, inputs: Sequence[str]) -> s.Lines:
-        """Return the code that binds the `result` of a route, or names the row that it rejects.
+        """Return the code that binds the `result` of a route, or names the row that it rejects."""
+        status, field = s.field(_OUTCOME, "status"), s.field(_OUTCOME, "field")
+        rejections: s.Lines = [
+            s.require(s.binary(status, "!=", n.Int(code)), code, n.Name(NAMED_MESSAGE))
+            for code in _STATUSES_OF_ROWS
+        ]
+        needs_name: n.Expr = builtin("contains", items(map(n.Int, _STATUSES_OF_ROWS)), status)
+        if inputs:  # the error of an input stays at its control
+            needs_name = s.both(needs_name, s.negated(is_any_of(field, inputs)))
+        return [
+            s.let(_OUTCOME, n.Try(call)),
+            s.when(needs_name, self.naming(call, _OUTCOME, rejections)),
+            s.let(result, n.Propagate(n.Name(_OUTCOME))),
+        ]
 
-        After a rejection, it tries the route without any row, and then with each row alone. The
-        first row that gets the same message is named, unless no attempt succeeds: then the caller
-        or the `inputs` are at fault. The post fails in any case, which undoes the attempts.
+    def naming(self, call: n.Call, outcome: str, rejections: s.Lines) -> s.Lines:
+        """Return the code that runs `rejections` with `NAMED_MESSAGE`, if a row is at fault.
+
+        It repeats a `call` whose `outcome` is a failure, without any row and then with each row
+        alone. The first row that gets the same message is named, unless no attempt succeeds: then
+        the caller or the form is at fault. The request must fail anyway, to undo the attempts.
         """
 
         def with_other_keys(node: n.Node) -> n.Node:
             return n.Name("_keys") if node == n.Name(SELECTED) else replace(node)
 
-        rows, message = self.rows, s.field(_OUTCOME, "message")
+        rows, message = self.rows, s.field(outcome, "message")
         alone = pipe(_CHOSEN, "map", rows.function(items([rows.field(rows.keys[0])])))
         attempt = n.Lambda("_keys", s.field(n.Try(rewrite(call, with_other_keys)), "message"))
         has_succeeded = builtin("contains", _MESSAGES, s.text(""))
         is_of_row = s.both(has_succeeded, s.binary(_POSITION, ">", n.Int(0)))
         rejected = pipe(pipe(_CHOSEN, "drop", s.binary(_POSITION, "-", n.Int(1))), "take", n.Int(1))
-        rejections: s.Lines = [s.let("_message", self._about(rejected, message))]
-        for status in _STATUSES_OF_ROWS:
-            is_other = s.binary(s.field(_OUTCOME, "status"), "!=", n.Int(status))
-            rejections.append(s.require(is_other, status, n.Name("_message")))
-        search: s.Lines = [
+        return [
             s.let(_MESSAGES, pipe(s.binary(items([items(())]), "+", alone), "map", attempt)),
             s.let(_POSITION, builtin("index_of", _MESSAGES, message)),
-            s.when(is_of_row, rejections),
-        ]
-        statuses = items(map(n.Int, _STATUSES_OF_ROWS))
-        needs_name: n.Expr = builtin("contains", statuses, s.field(_OUTCOME, "status"))
-        if inputs:  # the error of an input stays at its control
-            needs_name = s.both(
-                needs_name, s.negated(is_any_of(s.field(_OUTCOME, "field"), inputs))
-            )
-        return [
-            s.let(_OUTCOME, n.Try(call)),
-            s.when(needs_name, search),
-            s.let(result, n.Propagate(n.Name(_OUTCOME))),
+            s.when(is_of_row, [s.let(NAMED_MESSAGE, self._about(rejected, message)), *rejections]),
         ]
 
     # --- the keys ---

@@ -342,6 +342,8 @@ def test_a_rejected_selection_names_the_row_that_its_route_rejects(firm):
     payer = firm.add("people", name="Ann")
     rejected = firm.page().select("Assign", *keys).press("Assign", payer=payer, note="never")
     assert rejected.errors == {"": "Not now"}
+    unopened = firm.page().select("Assign", *keys, firm.invoice("D", kind="Repair"))
+    assert (unopened.status, unopened.errors) == (403, {"": "D: Only rent has a payer"})
 
 
 def test_a_selection_keeps_its_keys_through_the_rejection_of_its_form(firm):
