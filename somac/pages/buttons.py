@@ -29,7 +29,7 @@ from .later_checks import IS_REFUSED
 from .notices import RESULT, Notice
 from .page_scope import PageScope, plain_param, queried
 from .rows import RowSource
-from .selections import KEYS_FIELD, SELECTED, Selection
+from .selections import KEYS_FIELD, NAMED_MESSAGE, SELECTED, Selection
 from .shown_values import ARGUMENTS, arguments_digest, stored_part
 from .statements import with_discards
 from .syntax import (
@@ -235,21 +235,30 @@ class LoweredButton:
         if (opening := self._target.opening()) is None:
             return []
         message: n.Expr = s.text(IS_REFUSED)
+        rejection: s.Lines = []
         if not self._target.has_secret_messages:
             message = choice(_is_no_fault(), s.field(_OUTCOME, "message"), message)
+            if self._selection and SELECTED in names_in([opening]):
+                named = self._selection.naming(
+                    opening, _OUTCOME, [s.reject(403, n.Name(NAMED_MESSAGE))]
+                )
+                rejection.append(s.when(_is_no_fault(), named))
+        rejection.append(s.reject(403, message))
         has_failed = s.is_present(s.field(_OUTCOME, "error"))
-        return [s.let(_OUTCOME, n.Try(opening)), s.when(has_failed, [s.reject(403, message)])]
+        return [s.let(_OUTCOME, n.Try(opening)), s.when(has_failed, rejection)]
 
     def _if_offered(self, shown: n.Expr) -> n.Expr:
-        roles = s.field(self._scope.request, "roles")
+        request = self._scope.request
+        roles = s.field(request, "roles")
         tests: list[n.Expr] = [
             s.call("any", roles, n.Lambda("_role", is_any_of("_role", note.names)))
             for note in annotations_of(self._target.handler, ROLE)
         ]
+        if self._way.is_within_tenant() and (has_role := self._target.role_test(request)):
+            tests.append(_unless_false(has_role))
         if not self._selection and (allows := self._target.state_test()):
-            # If the test itself fails, the route may still succeed, as it may after a login.
-            is_possible = s.binary(s.field(n.Try(allows), "value"), "!=", n.Bool(False))
-            tests.append(s.either(*filter(None, [self._lacks_login()]), is_possible))
+            # The route may still succeed after a login.
+            tests.append(s.either(*filter(None, [self._lacks_login()]), _unless_false(allows)))
         return choice(reduce(s.both, tests), shown, items(())) if tests else shown
 
     # --- the form ---
@@ -385,7 +394,10 @@ class LoweredButton:
                 lines.append(s.do(opening))  # a conflict would show the stored values
             bound = s.call("bind_form", _FORM, row or n.Unit(), VIEW)
             lines.append(s.let(VALUE, n.Propagate(bound)))
-        lines.append(s.let(RESULT, self._target.call()))
+        if self._selection and self._target.can_be_tried:
+            lines += self._selection.call(RESULT, self._target.call(), [*self._target.inputs])
+        else:
+            lines.append(s.let(RESULT, self._target.call()))
         if button.address:
             redirect = s.call("redirect", button.address, scope.address(), n.Int(303))
         else:
@@ -454,6 +466,14 @@ class LoweredButton:
             rows.finder = self._add(n.Handler(name, params, (), body))
         call = s.call(rows.finder, *(param.name for param in params))
         return [n.Let(rows.row, call, span=rows.name.span)]
+
+
+def _unless_false(test: n.Expr) -> n.Expr:
+    """Return a test that also holds if it fails, since the route may succeed all the same.
+
+    The access table and the prover skip a button's `try`, which only decides how the page looks.
+    """
+    return s.binary(s.field(n.Try(test), "value"), "!=", n.Bool(False))
 
 
 def _is_no_fault() -> n.Expr:
