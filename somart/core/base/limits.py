@@ -828,6 +828,12 @@ SEARCH_CHARACTERS = 256
 SEARCH_RARE_ENTRIES = 256
 """With fewer entries or keys than this, a store looks each one up instead of reading a range."""
 
+SEARCH_TESTED_ROWS = 400
+"""How many rows a sorted search tests for common words, before it lists all matches instead."""
+
+SEARCH_TEST_ENTRIES = 16
+"""Listing so many entries of a word costs about as much as testing whether one row has it."""
+
 INTERSECTED_RANGES = 32
 """The items of a List whose ranges a store intersects. The query tests rows for any others."""
 

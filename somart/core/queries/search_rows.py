@@ -2,6 +2,7 @@
 
 from collections import deque
 from collections.abc import Collection, Iterable, Sequence
+from math import inf
 
 from ..base import limits
 from ..storage.index_ranges import IndexUnusable
@@ -46,7 +47,9 @@ class SearchRows:
         """
         items: Items = []
         limit = needed
-        total = await fetched(candidates.count)
+        # Counting the rows with common words would cost more than the page.
+        are_common = await fetched(candidates.are_costlier_than, needed + 1)
+        total = inf if are_common else await fetched(candidates.count)
         passed: set[str] = set()
         # Filters see one group at a time, so that their errors do not depend on hidden rows.
         while total and (self._has_filters or total - len(passed) > needed - unused):

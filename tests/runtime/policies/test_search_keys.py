@@ -156,6 +156,7 @@ def _small_limits(monkeypatch):
         await trio.sleep_forever()
 
     monkeypatch.setattr(limits, "SEARCH_RARE_ENTRIES", 12)
+    monkeypatch.setattr(limits, "SEARCH_TEST_ENTRIES", 2)
     monkeypatch.setattr(limits, "ROWS_PER_PAGE", 32)
     monkeypatch.setattr(key_sets, "_ENTRIES_PER_ROW", 2)
     monkeypatch.setattr(Maintenance, "run", idle)  # it would remove expired and pending rows
