@@ -2,11 +2,14 @@
 
 from collections import deque
 from collections.abc import Collection, Iterable, Sequence
+from functools import partial
 from math import inf
 
 from ..base import limits
+from ..storage.fetching import gather
 from ..storage.index_ranges import IndexUnusable
-from ..storage.interface import KeyRange
+from ..storage.interface import KeyRange, TableHandle
+from ..storage.rows import Item
 from ..txn import preempt
 from ..txn.slots.prepared_queries import PreparedQuery
 from ..txn.slots.slot import Slot
@@ -103,8 +106,7 @@ class _KeyedRows(Stream):
         # Pages grow, since a policy or a filter may reject most rows.
         size = min(max(missing, self._least, self._loaded), limits.ROWS_PER_PAGE)
         keys = self._keys[self._loaded : self._loaded + size]
-        wanted = KeyRange(limit=len(keys), among=frozenset(keys))
-        stored = await fetched(CURRENT.get().scan, table, wanted)
+        stored = await fetched(_stored_rows, table, keys)
         visible = await fetched(slot.translated, stored, table)
         if self._query.part == "keys":
             items = {key: slot.visible_key(key) for key, _ in visible}
@@ -113,3 +115,18 @@ class _KeyedRows(Stream):
         self.buffer += [items.get(key, _HIDDEN) for key in keys]
         self._loaded += len(keys)
         self.ended = self._loaded == len(self._keys)
+
+
+def _stored_rows(table: TableHandle, keys: list[str]) -> list[Item]:
+    """Return the rows of those keys that exist. Raises `NotFetched`."""
+    transaction = CURRENT.get()
+    if len(keys) > limits.QUERY_PROBE_KEYS or not table.remote or transaction.is_fetched:
+        return transaction.scan(table, KeyRange(limit=len(keys), among=frozenset(keys)))
+    # A node caches single rows. A database would plan and run a range again to validate it.
+    rows_read = transaction.rows_read
+    try:
+        entries = gather([partial(transaction.get, table, key) for key in keys])
+    finally:
+        transaction.rows_read = rows_read  # the cached rows are read again after a fetch
+    rows = [(key, entry) for key, entry in zip(keys, entries, strict=True) if entry is not None]
+    return transaction.counted(table, rows)

@@ -58,6 +58,8 @@ class KeySets:
         """Return the first entries of a range that belong to some keys."""
         wanted, among, limit = question.range, question.keys, question.limit
         budget = _ENTRIES_PER_ROW * len(among)
+        if limit is None and len(self._source.entries(wanted, budget)) == budget:
+            return self._entries_of_rows(question)
         needed = min(limit or 0, len(among))
         read = 0
         entries: list[bytes] = []
@@ -65,14 +67,18 @@ class KeySets:
             # The keys so far tell how much more must be read for the missing ones.
             ahead = read * max(needed - len(entries), 0) // (len(entries) + 1)
             if read + ahead >= budget:  # the keys are so few that their rows are the shorter way
-                of_rows = chain.from_iterable(map(self._entries_of, among))
-                within = [entry for entry in of_rows if wanted.low <= entry < wanted.high]
-                return sorted(within, reverse=question.backwards)[:limit]
+                return self._entries_of_rows(question)
             read += len(batch)
             entries += [x for x, key in zip(batch, keys_of(batch), strict=True) if key in among]
             if limit is not None and len(entries) >= limit:
                 break
         return entries[:limit]
+
+    def _entries_of_rows(self, question: EntriesAmong) -> list[bytes]:
+        wanted = question.range
+        of_rows = chain.from_iterable(map(self._entries_of, question.keys))
+        within = [entry for entry in of_rows if wanted.low <= entry < wanted.high]
+        return sorted(within, reverse=question.backwards)[: question.limit]
 
     def _batches(self, rest: IndexRange, backwards: bool = False) -> Iterator[list[bytes]]:
         size = limits.QUERY_PROBE_KEYS
