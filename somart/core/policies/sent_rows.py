@@ -6,11 +6,13 @@ policies cannot tell apart, such as those of a team. Beyond a limit, the witness
 
 from collections.abc import Collection, Iterable
 from functools import partial
+from operator import itemgetter
 
 from ..base import limits
 from ..storage.fetching import gather
-from ..storage.rows import Item, TableEntry
+from ..storage.rows import Item, Key, TableEntry
 from ..txn.transaction import CURRENT
+from ..values import Value
 from .rights import current_caller
 lazy from .slot_policy import SlotPolicy
 
@@ -29,7 +31,7 @@ class SentRows:
         """Add witnesses for the rows that the current transaction has tracked."""
         new: dict[str, _Witness] = {}
         for policy in (policy for policy in self._policies if policy.hides_rows()):
-            for key, row in policy.used_rows(CURRENT.get()):
+            for key, row in _distinct_rows(policy):
                 excerpt = policy.excerpt(key, row)
                 if (kind := repr(excerpt)) not in self._witnesses and kind not in new:
                     new[kind] = policy, (key, TableEntry(excerpt[-1]))
@@ -52,6 +54,19 @@ class SentRows:
         """Return the kinds of rows that one page checks."""
         step = len(kinds) // limits.STREAM_PAGE_WITNESSES if self._is_sample else 1
         return [*kinds][:: max(1, step)]
+
+
+def _distinct_rows(policy: SlotPolicy) -> Iterable[tuple[Key, Value]]:
+    """Return the tracked rows, and only one of those that agree in the fields that policies use."""
+    rows, specs = policy.used_rows(CURRENT.get()), policy.read_specs
+    if any(spec.keyed or spec.uses is None for spec in specs):
+        return rows
+    names = [*(spec.uses or ()) for spec in specs]
+    try:
+        kinds = [*map(repr, map(itemgetter(*names), [row for _, row in rows]))]
+    except TypeError, KeyError:  # no field is used, or a row lacks one
+        return rows
+    return dict(zip(kinds, rows, strict=True)).values()
 
 
 def _verdicts(witnesses: Iterable[_Witness]) -> list[bool]:

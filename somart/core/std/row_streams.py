@@ -123,6 +123,8 @@ class _RowReader:
         self._row_bytes = 0
         """The average size of the rows that were read last."""
         self._chunk_bytes = 0
+        self._page_start = 0
+        """The value of `rows_read` when the current page began."""
         self._columns: dict[str, None] = {}
         self._header_fields: frozenset[str] = frozenset()
         self._sent = None if app.policies is None else SentRows(app.policies.slots.values())
@@ -164,7 +166,7 @@ class _RowReader:
             self._workbook = self._workbook or await self._write_workbook()
             return self._workbook.read()
         if self._stream is None:
-            self._stream = await self._open(self._end_page)
+            self._stream = await self._open(self._pause)
             if header := self._header():
                 self._header_fields = frozenset(self._download.fields)
                 return header
@@ -175,7 +177,7 @@ class _RowReader:
 
     async def _write_workbook(self) -> WorkbookBody:
         async def pages() -> AsyncGenerator[Items]:
-            self._stream = await self._open(self._end_page)
+            self._stream = await self._open(self._pause)
             while page := await self._page(self._stream):
                 yield await self._prepared(page)
                 await self._end_page()
@@ -212,6 +214,11 @@ class _RowReader:
 
     def _note_size(self, page: Items) -> None:
         self._row_bytes = memory_size(page, overhead=_FIELD_BYTES) // max(1, len(page))
+
+    async def _pause(self) -> None:
+        """End the page within a chunk, unless it is short: each new page costs round trips."""
+        if self.rows_read - self._page_start >= limits.ROWS_PER_PAGE // 4:
+            await self._end_page()
 
     async def _end_page(self, is_last: bool = False) -> None:
         """Raise SomaError if rows that were sent are hidden now, since the rest is then missing."""
@@ -269,6 +276,7 @@ class _RowReader:
             await app.engine.wait_durable(ticket)
         await checkpoint()
         transaction.restart()
+        self._page_start = self.rows_read
         transaction.base = app.hints()
         if app.policies is not None:
             app.policies.track_rows()

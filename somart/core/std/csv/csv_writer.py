@@ -47,12 +47,14 @@ _LONGEST_FLOAT = 40
 """A longer one gets an exponent, since no reader takes hundreds of digits for an amount."""
 _LONG_NUMBER = re.compile(r"(?<![.0-9])[0-9]{16}|[1-9](?:\.?[0-9]){14,}\.?[1-9]")
 """A number with more digits than a spreadsheet keeps."""
+_SHORTEST_LONG_INT = 10**15
 _MONTH_STEMS = """jan jän ene gen feb fév fev mar mär már maa mrt apr ápr avr abr mai may mei maj
     mag jun jún jul júl jui giu lug iun iul ian aug aoû ago sep set sze oct okt ott out nov noi dec
     déc dez des dic sty lut kwi cze lip sie wrz paź lis gru led úno bře dub kvě čer čvn čvc srp zář
     říj pro tam hel huh tou kes hei elo syy lok jou oca şub nis haz tem ağu eyl eki kas ara
     máj янв фев мар апр май июн июл авг сен окт ноя дек"""
 _LOCAL_DATE = re.compile(
+    r"(?=[0-9. ]{0,4}+[^\W\d]++\.?[0-9 ]*+\Z)"  # most strings fail here, before all the months
     rf"(?:[0-9]{{1,2}}\.? |(?=.* ))(?:{'|'.join(_MONTH_STEMS.split())})[^\W\d]{{0,8}}\.?"
     r"(?: [0-9]{2,4})?",
     re.IGNORECASE,
@@ -194,7 +196,7 @@ def column_cells(
 ) -> list[str]:
     """Return `write` of each value. Ints need no escaping, and repeated Strings only one."""
     classes = set(map(type, values))
-    if classes == {int} and not protects_ints:
+    if classes == {int} and not (protects_ints and max(map(abs, values)) >= _SHORTEST_LONG_INT):
         write = text
     elif classes <= {str, NoneType}:
         write = {value: write(value) for value in paced([*set(values)])}.__getitem__
