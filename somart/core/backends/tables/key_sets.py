@@ -57,6 +57,8 @@ class KeySets:
     def entries_among(self, question: EntriesAmong) -> list[bytes]:
         """Return the first entries of a range that belong to some keys."""
         wanted, among, limit = question.range, question.keys, question.limit
+        if not among:
+            return []
         budget = _ENTRIES_PER_ROW * len(among)
         if limit is None and len(self._source.entries(wanted, budget)) == budget:
             return self._entries_of_rows(question)
