@@ -5,7 +5,7 @@ from functools import partial
 
 import trio
 
-from ..core.backends.sqlite.file_rewrite import rewrite_if_small
+from ..core.backends.sqlite.file_rewrite import prepare_files_for_stop
 from ..core.errors import SomaError
 from ..core.http.access.idempotency import IdempotencyStore
 from ..core.http.auth.credentials import Credentials, credentials_of
@@ -165,7 +165,7 @@ class ClusterBackend:
         await purge_before_stop(self._member)
         await self._member.leave()
         self._host.bus.stop()
-        await rewrite_if_small(self._local)
+        await prepare_files_for_stop(self._local)
 
     def successor(self) -> ServeOptions | None:
         """See `NodeBackend.successor`.

@@ -1,6 +1,5 @@
 """What a deploy needs from a member of an embedded cluster."""
 
-from collections.abc import Callable
 from typing import Any
 
 import trio
@@ -9,7 +8,6 @@ from ..core.base import limits
 from ..core.executor.deploy_link import Peer
 from ..core.operations.status.error_stats import NodeReport, decode_report
 from ..core.schema.check import identify
-from ..core.storage.hints import yield_to_requests
 from .membership.member_table import DEAD, LEFT
 lazy from ..core.executor.app import App
 lazy from ..core.operations.dashboard.peer_reports import QueryPeer
@@ -25,7 +23,6 @@ class MemberDeploy:
         self._query = query
         identify(app)
         app.deploy.census = self._census
-        app.deploy.build_indexes = self._build_indexes
 
     def _others(self) -> list[dict[str, str]]:
         members: Any = self._node.status()["members"]
@@ -59,18 +56,6 @@ class MemberDeploy:
             if member["status"] != LEFT
         ]
         return peers if members else None
-
-    async def _build_indexes(self, report: Callable[[str], None]) -> None:
-        """Build the missing indexes before this node serves.
-
-        No other node could take the requests of one without peers, so that one scans if it may.
-        """
-        began = trio.current_time()
-        must_wait = bool(self._others() or self._app.spec.manifest.serve.max_rows_read)
-        while must_wait and self._node.engine.index_some():
-            if trio.current_time() - began > limits.DEPLOY_POLL_SECONDS:
-                report("indexes are being built")
-            await yield_to_requests()
 
     async def yield_leadership_while_unready(self, scope: trio.CancelScope) -> None:
         """Pass on the leadership whenever this node cannot serve and another can."""

@@ -105,6 +105,9 @@ class SimulatedIndex:
         self.complete = True
         return False
 
+    def saved_entries(self) -> None:
+        return None
+
     def _current(self) -> ChangedEntries:
         rows, states = self._sources
         stored: list[Mapping[Key, Row]] = [dict(rows._rows()), dict(states._rows())]
@@ -216,7 +219,6 @@ class SimulatedDatabase:
     """
 
     built_entries = 0
-    outdated = 0
 
     def __init__(self, disk: SimulatedDisk) -> None:
         self.path = _PATH
@@ -284,8 +286,17 @@ class SimulatedDatabase:
     def index(self, index: Index, rows: Any, states: Any) -> SimulatedIndex:
         return SimulatedIndex(index, rows, states)
 
-    def keep_only(self, used: object) -> None:
+    def build_reason(self, rows: object) -> str:
+        return "they are simulated"
+
+    def keep_only(self, used: object, saved: object = ()) -> None:
         """Do nothing: simulated indexes take no space."""
+
+    def are_snapshots_due(self, indexes: object, tolerated_rows: int) -> bool:
+        return False
+
+    def save(self, indexes: object) -> Iterator[bool]:
+        return iter(())
 
     def recover(self) -> None:
         """Do nothing: every write tries the disk again."""

@@ -7,7 +7,7 @@ from importlib import import_module
 import trio
 
 from ..core.backends.sqlite.engine import StandaloneEngine
-from ..core.backends.sqlite.file_rewrite import rewrite_if_small
+from ..core.backends.sqlite.file_rewrite import prepare_files_for_stop
 from ..core.http.access.idempotency import IdempotencyStore
 from ..core.http.auth.credentials import Credentials, credentials_of
 from ..core.node.backend_interface import NodeContext, StartupError
@@ -76,7 +76,7 @@ class StandaloneBackend:
 
     async def stop(self) -> None:
         self._host.bus.stop()
-        await rewrite_if_small(self.store)
+        await prepare_files_for_stop(self.store)
 
     def successor(self) -> None:
         return None

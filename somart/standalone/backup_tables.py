@@ -201,7 +201,7 @@ def index_definitions(engine: StandaloneEngine) -> dict[str, list[str]]:
 def build_indexes(database: Database, header: Mapping[str, Any], report: Report) -> None:
     """Build the costly indexes of a restore: those on the words or items of large tables.
 
-    A node drops the stored indexes of a table that fits in its memory, so it builds the others.
+    A node builds the others before it is ready, and faster if their table fits in its memory.
     """
     for name, index in restorable_indexes(header):
         rows = database.rows_of(Table(name, _DURABLE))

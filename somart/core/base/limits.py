@@ -815,6 +815,23 @@ INDEX_POSTPONEMENT_MS = 60_000
 INDEX_SORT_BYTES = 16 * 1024 * 1024
 """The entries that the build of an index in SQLite collects, to write them in their order."""
 
+INDEX_PROGRESS_MS = 5_000
+"""The interval at which a node logs the progress of an index build."""
+
+INDEX_SNAPSHOT_ROWS = 1_000
+"""The indexes of a table with fewer rows are built in a moment, and so have no snapshots."""
+
+INDEX_SNAPSHOT_CHANGED_SHARE = 16
+INDEX_SNAPSHOT_AGE_MS = 3_600_000
+"""A snapshot is renewed once one row in so many has changed, or any row and it is so old."""
+
+INDEX_SNAPSHOT_PAUSE_MS = 2_000
+INDEX_SNAPSHOT_ENTRIES_PER_MS = 300
+"""The least time between a table's snapshots, and the most entries that they save on average."""
+
+INDEX_SNAPSHOT_STEP_ENTRIES = 25_000
+"""The entries in one blob of a snapshot, which is written in one step."""
+
 INDEX_KEY_BYTES = 1_280
 INDEX_VALUE_BYTES = 256
 """The longest index key, and the indexed prefix of one value. The stored format has both."""

@@ -27,7 +27,7 @@ class DeployLink:
 
     census: Census = _alone
     build_indexes: Callable[[Callable[[str], None]], Awaitable[None]] | None = None
-    """Returns once all indexes are complete, and reports its progress to its argument."""
+    """Returns once the indexes on a database server are complete, and reports its progress."""
     publish: Callable[[], Awaitable[None]] | None = None
     """Shows this version to other tools, through SQL views."""
     announce_work: Callable[[], Awaitable[None]] | None = None

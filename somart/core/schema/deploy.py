@@ -79,23 +79,22 @@ class Deploy:
 
     async def build_indexes(self) -> None:
         """Return once no query has to wait for an index."""
-        if self._link.build_indexes is not None:
-            with self._app.startup.busy(_BUILDING, limits.START_HOLD_SECONDS):
+        engine = getattr(self._app.engine, "local", self._app.engine)
+        with self._app.startup.busy(_BUILDING, limits.START_HOLD_SECONDS):
+            if self._link.build_indexes is not None:
                 await self._link.build_indexes(lambda progress: self._show(PREPARING, progress))
-        elif isinstance(self._app.engine, StandaloneEngine):
-            await self._build_local_indexes(self._app.engine)
+            if isinstance(engine, StandaloneEngine):
+                await self._build_local_indexes(engine)
         self._app.loops.obstacles.pop(self, None)
 
     async def _build_local_indexes(self, engine: StandaloneEngine) -> None:
-        """A single node serves at once and scans meanwhile, unless a scan would fail."""
+        began = trio.current_time()
         with suppress(SomaError):  # the engine reports a damaged file
-            if (storage := engine.index_storage()) and storage.outdated:
-                cause = "a time zone, Unicode or a builtin has changed"
-                self._log(f"rebuilding {storage.outdated} of the stored indexes: {cause}")
-            if self._app.spec.manifest.serve.max_rows_read:
-                with self._app.startup.busy(_BUILDING, limits.START_HOLD_SECONDS):
-                    while engine.index_some():
-                        await yield_to_requests()
+            while engine.build_indexes_some():
+                if trio.current_time() - began > limits.DEPLOY_POLL_SECONDS:
+                    self._show(PREPARING, _BUILDING, logs=False)  # the engine logs its builds
+                    began = math.inf
+                await yield_to_requests()
 
     async def watch(self, task_status: trio.TaskStatus[None]) -> None:
         """Follow the deploys until cancelled, and complete this version's when it is due."""

@@ -18,11 +18,20 @@ from .rows import Key
 
 
 class SortedEntries:
-    """A set of entries. Markers are only counted."""
+    """A set of entries. Markers are also counted, by their flags."""
 
-    def __init__(self) -> None:
-        self._sorted = SortedList()
+    def __init__(self, entries: list[bytes] | None = None) -> None:
+        self._sorted = SortedList(entries)
         self._markers: Counter[int] = Counter()
+        if entries:
+            self._markers.update(map(flags_of, self._entries_from(FIRST, backwards=True)))
+
+    def __len__(self) -> int:
+        return len(self._sorted)
+
+    def all(self) -> list[bytes]:
+        """Return a copy of all entries, markers first."""
+        return list(self._sorted)
 
     def replace(self, old: list[bytes], new: list[bytes]) -> None:
         """Replace the entries of one row."""
@@ -30,14 +39,12 @@ class SortedEntries:
             old = [entry for entry in old if entry not in unchanged]
             new = [entry for entry in new if entry not in unchanged]
         for entry in old:
-            if entry >= FIRST:
-                self._sorted.remove(entry)
-            else:
+            self._sorted.remove(entry)
+            if entry < FIRST:
                 self._markers[flags_of(entry)] -= 1
         for entry in new:
-            if entry >= FIRST:
-                self._sorted.add(entry)
-            else:
+            self._sorted.add(entry)
+            if entry < FIRST:
                 self._markers[flags_of(entry)] += 1
 
     def remove_runs(self, deleted: set[Key], entries_of: Callable[[Key], list[bytes]]) -> None:

@@ -8,7 +8,7 @@ A row that has values outside the declared types also has a *marker*, an entry t
 type flags. From the markers a query knows whether the index would hide an error.
 """
 
-from collections.abc import Iterable
+from collections.abc import Collection, Iterable
 from decimal import Decimal
 from hashlib import blake2b
 from typing import Any
@@ -307,6 +307,14 @@ def key_of(entry: bytes) -> str:
 def keys_of(entries: Iterable[bytes]) -> list[str]:
     """Return `key_of` each entry, without a call for each."""
     return [entry.rpartition(SEPARATOR)[2].decode("utf-8", "surrogatepass") for entry in entries]
+
+
+def without_rows(entries: list[bytes], row_keys: Collection[Key]) -> list[bytes]:
+    """Return the entries that belong to other rows than these."""
+    if not row_keys:
+        return entries
+    ends = {str(key).encode("utf-8", "surrogatepass") for key in row_keys}
+    return [entry for entry in entries if entry.rpartition(SEPARATOR)[2] not in ends]
 
 
 def index_key_of(entry: bytes) -> bytes:

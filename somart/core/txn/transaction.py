@@ -14,7 +14,7 @@ from time import thread_time
 from types import CoroutineType, coroutine
 from typing import Any, Protocol, cast
 
-from ..base import limits
+from ..base import limits, pacing
 from ..context.call_context import CAUSE, CallContext
 from ..errors import FINAL, READ_LIMIT, SomaError, type_error
 from ..storage.fetching import combined, fetch_all, gather
@@ -24,7 +24,7 @@ from ..storage.overlay import Overlay
 from ..storage.readers import header_of
 from ..storage.rows import Item, Key, TableEntry, distinct_rows
 from ..storage.table_writes import TableWrites
-lazy from ..storage.index_ranges import IndexRange
+lazy from ..storage.index_ranges import IndexIncomplete, IndexRange
 lazy from .event_hub import Event
 lazy from .eviction_cursor import EvictionCursor
 
@@ -456,12 +456,20 @@ class Transaction(Overlay[TableHandle]):
             return result
         if isinstance(question, Limited) and self._exceeds_row_limit(question.limit):
             question = cast("Question[R]", replace(question, limit=self.row_limit + 1))
-        result = super().read_index(table, question)
+        result = self.search_index(table, question)
         self.count_row(table, size_of(result.value))
         return result
 
     def search_index[R](self, table: TableHandle, question: Question[R]) -> IndexResult[R]:
         """Read keys without adding them to `rows_read`, as a search does before it loads rows."""
+        try:
+            return super().read_index(table, question)
+        except IndexIncomplete as lacking:
+            if not self.row_limit:
+                raise
+            # The scan that would take its place could exceed the limit.
+            while lacking.build_some():
+                pacing.poll()
         return super().read_index(table, question)
 
     def _exceeds_row_limit(self, limit: int | None) -> bool:

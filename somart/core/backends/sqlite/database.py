@@ -4,8 +4,8 @@ In schema version 1, `soma_meta(key, value)` holds metadata, and `soma_tables(na
 Soma table (`Cell.slot`, `Parent.Child.slot#log`) to its own SQL table. The mapping prevents
 collisions between `A_b`.`c` and `A`.`b_c`, or between names that differ only in case. Each SQL
 table has the columns `(key PRIMARY KEY, value, type, written, expires)`. On a cluster node, the
-program's tables also have checksums (`row_checksums.py`). Large tables have their indexes here
-too (`index_tables.py`).
+program's tables also have checksums (`row_checksums.py`). Indexes are here too
+(`index_catalog.py`).
 """
 
 import re
@@ -665,7 +665,9 @@ class Database:
             self._sql = sql
         except BaseException as error:
             sums.complete = protected
-            if name and isinstance(error, apsw.CorruptError):
+            # The damage may be in a change log. `_write` then tries again without the logs.
+            has_logs = self._indexes is not None and self._indexes.snapshots.logs
+            if name and isinstance(error, apsw.CorruptError) and not has_logs:
                 self.condition.damaged[name] = str(error)
             if self._connection.in_transaction:
                 self._connection.execute("ROLLBACK")
@@ -725,6 +727,23 @@ class Database:
             return False  # the disk is full or corrupt: retry later
         finally:
             self._lock.release()
+
+    def live_bytes(self) -> int:
+        """Return the size that `vacuum` would leave, roughly. Raises SomaError."""
+        sql = "SELECT (page_count - freelist_count) * page_size FROM "
+        sql += "pragma_page_count, pragma_freelist_count, pragma_page_size"
+        snapshots = self.index_storage().snapshots
+        with self._lock:
+            return _guarded(
+                lambda: int(self._connection.execute(sql).get) - snapshots.size(),
+                f"cannot read '{self.path}'",
+            )
+
+    def drop_index_snapshots(self) -> None:
+        """Drop all snapshots of indexes, since they may show deleted rows. Raises SomaError."""
+        snapshots = self.index_storage().snapshots
+        with self._lock:
+            _guarded(lambda: snapshots.drop(snapshots.unneeded(())), f"cannot write '{self.path}'")
 
     def vacuum(self) -> None:
         """Rewrite the file with only its live rows. Raises SomaError."""

@@ -26,7 +26,8 @@ from ...storage.value_codec import check_key
 from ..history.entity_history import EntityRecords
 from ..maintenance import maintain
 from ..tables.durable_table import StoredTable
-from ..tables.indexes import IndexStorage, TableIndexes
+from ..tables.index_upkeep import IndexUpkeep
+from ..tables.indexes import IndexStorage
 from ..tables.log_tables import final_key, prepare_writes, provisional_key
 from ..tables.read_set import ReadSet
 from ..tables.reader import TableReader
@@ -127,9 +128,9 @@ class StandaloneEngine(StoreOf[Table, TableReader]):
         self.revision = 1
         """The number of commits of this process."""
         self.notify: Callable[[str], None] = _ignore_line
-        """Receives log lines about disk problems."""
+        """Receives log lines about disk problems and index builds."""
         self._reported: list[str] = []
-        self._indexes: list[TableIndexes[Table]] = []
+        self._upkeeps: list[IndexUpkeep] = []
 
     @property
     def database_path(self) -> Path | None:
@@ -187,8 +188,9 @@ class StandaloneEngine(StoreOf[Table, TableReader]):
     def index(self, table: Table, indexes: Sequence[Index]) -> None:
         """See `Store.index`."""
         if table.indexes is None:
-            table.indexes = TableIndexes(table, self)
-            self._indexes.append(table.indexes)
+            upkeep = IndexUpkeep(table, self)
+            table.indexes = upkeep.indexes
+            self._upkeeps.append(upkeep)
         for index in indexes:
             table.indexes.add(index, self._tables[index.machine] if index.machine else None)
 
@@ -198,8 +200,19 @@ class StandaloneEngine(StoreOf[Table, TableReader]):
 
     def drop_unused_indexes(self) -> None:
         """Drop the stored indexes of other programs, and of tables that are in memory again."""
-        if self._indexes and (storage := self.index_storage()) is not None:
-            storage.keep_only([*indexes.stored() for indexes in self._indexes])
+        if self._upkeeps and (storage := self.index_storage()) is not None:
+            used = [*upkeep.indexes.stored() for upkeep in self._upkeeps]
+            storage.keep_only(used, [*upkeep.indexes.saved() for upkeep in self._upkeeps])
+
+    def build_indexes_some(self) -> bool:
+        """Build indexes for a few milliseconds, and return whether work remains."""
+        return any(upkeep.build_some() for upkeep in self._upkeeps)
+
+    def save_indexes(self) -> None:
+        """Bring the snapshots of the indexes in memory up to date."""
+        for upkeep in self._upkeeps:
+            upkeep.save()
+        self.drop_unused_indexes()
 
     def watch(self, table: Table, listener: Callable[[Table, Key | None], None]) -> None:
         """See `Store.watch`."""
@@ -574,7 +587,7 @@ class StandaloneEngine(StoreOf[Table, TableReader]):
         if self.database is not None and self.database.purge_replaced_rows():
             return True
         self.drop_unused_indexes()
-        if any(indexes.build_some() for indexes in self._indexes):
+        if self.build_indexes_some() or any(upkeep.save_some() for upkeep in self._upkeeps):
             return True
         return any(table.count_some() for table in self._tables.values() if table.count_some)
 
@@ -626,8 +639,8 @@ class StandaloneEngine(StoreOf[Table, TableReader]):
                 for (name, key), row in commit.changes.items():
                     if name in on_disk:
                         on_disk[name].stored(key, commit.ticket, row)
-            for indexes in self._indexes:
-                indexes.written()
+            for upkeep in self._upkeeps:
+                upkeep.indexes.written()
 
     def lost(self, commits: list[PendingCommit]) -> None:
         """See `CommitHost.lost`."""

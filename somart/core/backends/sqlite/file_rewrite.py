@@ -41,13 +41,15 @@ async def rewrite_files(engine: StandaloneEngine) -> None:
                     await trio.lowlevel.checkpoint()
         while database.purge_replaced_rows():
             await trio.lowlevel.checkpoint()
+        database.drop_index_snapshots()
         await trio.to_thread.run_sync(database.vacuum)
 
 
-async def rewrite_if_small(engine: StandaloneEngine) -> None:
-    """Rewrite the files of a node that is stopping, unless that would take long or fails."""
+async def prepare_files_for_stop(engine: StandaloneEngine) -> None:
+    """Rewrite the files unless that would take long or fails, and save the indexes."""
+    if engine.database is None or engine.health_problem() or engine.is_disk_full():
+        return
     with suppress(SomaError, OSError):
-        if engine.database is None or engine.health_problem() or engine.database.condition.full:
-            return
-        if engine.database.path.stat().st_size <= limits.STOP_PURGE_BYTES:
+        if cast("Database", engine.database).live_bytes() <= limits.STOP_PURGE_BYTES:
             await rewrite_files(engine)
+        engine.save_indexes()

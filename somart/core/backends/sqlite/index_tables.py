@@ -1,8 +1,8 @@
 """The indexes of tables on disk, written in the same SQLite transaction as their rows.
 
-`soma_indexes` lists them, and index N has its entries in `soma_index_N`. Triggers on the indexed
-tables empty an index and clear its `format` at any write. Only a connection that maintains the
-entries suppresses that, so an older release or `sqlite3` cannot leave an index outdated.
+Triggers on the indexed tables empty an index and clear its `format` in the catalog at any write.
+Only a connection that maintains the entries suppresses that, so an older release or `sqlite3`
+cannot leave an index outdated.
 """
 
 from __future__ import annotations
@@ -27,10 +27,13 @@ from ...storage.index_ranges import IndexRange, IndexUnusable
 from ...storage.indexes import FIRST, FORMAT, MARKER, Index, flags_of, index_key_of, index_of
 from ...storage.rows import Key, TableEntry
 from ...storage.value_codec import decode
+from ..tables.indexes import SavedEntries
 from ..tables.table import StoredRows
 from .disk_health import StorageHealth
 from .encryption import SEALED
 from .index_batch import IndexBatch
+from .index_catalog import CATALOG, EVENTS, BuildReason, register, remove, triggers_of
+from .index_snapshots import IndexSnapshots, Sources
 from .table_rows import SqlRows
 
 _ANY_UNICODE = f"{FORMAT + 1}, Unicode "
@@ -40,17 +43,13 @@ _FORMAT = _ANY_UNICODE + unidata_version
 _COMPUTED_FORMAT = f"{_FORMAT}, computed"
 """The format of an index on an expression, which Soma 0.9.0 would rebuild under another."""
 
-_CATALOG = """
-CREATE TABLE IF NOT EXISTS soma_indexes(
-    id INTEGER PRIMARY KEY AUTOINCREMENT, definition, tbl, states, format, next_key);
+_MAINTENANCE = """
 CREATE TEMP TRIGGER IF NOT EXISTS soma_maintained BEFORE UPDATE OF format ON main.soma_indexes
     WHEN OLD.id NOT IN ({invalid}) BEGIN SELECT RAISE(IGNORE); END;
 CREATE TEMP TABLE IF NOT EXISTS soma_removed(id, entry, PRIMARY KEY (id, entry)) WITHOUT ROWID;
 """
 """`soma_removed` has the entries that commits have removed since a build read their rows.
 Being a table, it is rolled back with a commit that fails."""
-_EVENTS = ("INSERT", "UPDATE", "DELETE")
-_TRIGGERS = "SELECT name FROM sqlite_master WHERE type = 'trigger' AND name GLOB ?"
 _ADVANCE = "UPDATE soma_indexes SET next_key = ? WHERE id = ?"
 _REMOVED = "SELECT entry FROM soma_removed WHERE id = ? AND entry BETWEEN ? AND ?"
 _UNREADABLE = TableEntry(b"")
@@ -82,6 +81,18 @@ class SqlIndex:
 
     def build_some(self) -> bool:
         return self.file.build_step(self) and not self.complete
+
+    @property
+    def snapshot_key(self) -> tuple[Index, Sources]:
+        return self.index, Sources(self.rows, self.states)
+
+    def saved_entries(self) -> SavedEntries | None:
+        if not self.complete:
+            with self.file.locked():
+                return self.file.snapshots.read(*self.snapshot_key)
+        with suppress(IndexUnusable):
+            return SavedEntries(self.entries(IndexRange(self.index, MARKER), None, False), ())
+        return None
 
     def entries_of(self, key: Key, row: RowOf) -> list[bytes]:
         state = row(self.states, key) if self.states else None
@@ -127,8 +138,8 @@ class IndexTables:
     """The `IndexStorage` of a file. `tables` has the number of each index, and `next_keys` the
     key at which its build continues, or None.
 
-    Except for `index`, `keep_only`, `change`, `build_step` and `reading`, methods need the lock and
-    raise apsw.Error.
+    Except for those of `IndexStorage`, `locked`, `change`, `build_step` and `reading`, methods need
+    the lock and raise apsw.Error.
     """
 
     def __init__(
@@ -139,36 +150,54 @@ class IndexTables:
         self.tables: dict[SqlIndex, int] = {}
         self.next_keys: dict[SqlIndex, str | None] = {}
         self.built_entries = 0
-        self.outdated = 0
+        self._reasons: dict[str, BuildReason] = {}
+        self.snapshots = IndexSnapshots(connection, self._reasons)
+        self._saving = 0
+        """The number of calls of `save` that have begun and not ended."""
         self._batches: dict[SqlIndex, IndexBatch] = {}
         self._step_entries = limits.INDEX_STEP_ENTRIES
         self._invalid: set[int] = set()
         self._damaged: set[SqlIndex] = set()
         if connection.table_exists("main", "soma_indexes"):
-            listed: list[Any] = self.run("SELECT * FROM soma_indexes").fetchall()
+            listed: list[Any] = self.run("SELECT * FROM soma_indexes ORDER BY id").fetchall()
             for row in listed:
-                self._load(*row)
+                if not self.snapshots.load(*row):
+                    self._load(*row)
             self._open_catalog()
 
     def _open_catalog(self) -> None:
         """Start to suppress the triggers, except those of indexes that nothing maintains."""
-        self.run(_CATALOG.format(invalid=", ".join(map(str, self._invalid))))
+        self.run(CATALOG)
+        self.run(_MAINTENANCE.format(invalid=", ".join(map(str, self._invalid))))
 
     def _load(self, number: int, text: str, rows: str, states: str, format: str, key: Any) -> None:
         # A table that was recreated has lost its triggers.
-        triggers = len(self.run(_TRIGGERS, (f"soma_index_{number}_*",)).fetchall())
-        is_intact = triggers == 1 + len(_EVENTS) * (1 + bool(states))
+        triggers = len(triggers_of(self._connection, number))
+        is_intact = triggers == 1 + len(EVENTS) * (1 + bool(states))
         if is_intact and str(format).startswith(_ANY_UNICODE):
             with suppress(ValueError):  # its expression has another revision
                 index = SqlIndex(self, index_of(text), rows, states)
                 if format in (_FORMAT, _COMPUTED_FORMAT) or not index.index.uses_unicode:
                     self.tables[index], self.next_keys[index] = number, key
                     return
-            self.outdated += 1
+        is_written = not (is_intact and format)
+        self._reasons[rows] = BuildReason.FOREIGN_WRITE if is_written else BuildReason.OTHER_RULES
         self._invalid.add(number)
 
     def index(self, index: Index, rows: SqlRows, states: SqlRows | None) -> SqlIndex:
         return SqlIndex(self, index, rows.name, "" if states is None else states.name)
+
+    def build_reason(self, rows: SqlRows | None) -> str:
+        return self._reasons.pop("" if rows is None else rows.name, BuildReason.NEW)
+
+    @contextmanager
+    def locked(self) -> Iterator[None]:
+        while not self._lock.acquire(True, limits.READ_WAIT_SECONDS):
+            self._file.on_wait()
+        try:
+            yield
+        finally:
+            self._lock.release()
 
     @contextmanager
     def reading(self, index: SqlIndex) -> Iterator[str]:
@@ -257,14 +286,11 @@ class IndexTables:
         """Run `action` with the lock. Return False if the file takes no write."""
         if self._file.condition.doubt or self._file.condition.full:
             return False
-        while not self._lock.acquire(True, limits.READ_WAIT_SECONDS):
-            self._file.on_wait()
         try:
-            action()
+            with self.locked():
+                action()
         except apsw.Error, UnicodeDecodeError:  # the next commit or scan reports it
             return False
-        finally:
-            self._lock.release()
         return True
 
     def build_step(self, index: SqlIndex) -> bool:
@@ -342,60 +368,94 @@ class IndexTables:
 
     def _create(self, index: SqlIndex) -> int:
         self._open_catalog()
-        insert = "INSERT INTO soma_indexes VALUES (NULL, ?, ?, ?, ?, '') RETURNING id"
         version = _COMPUTED_FORMAT if index.index.is_computed else _FORMAT
-        ((number,),) = self.run(insert, (index.index.text, index.rows, index.states, version))
+        number = register(self._connection, index.index.text, index.rows, index.states, version)
         name = f"soma_index_{number}"
         self.run(f"""
             CREATE TABLE {name}(entry BLOB PRIMARY KEY) WITHOUT ROWID;
             CREATE TRIGGER {name}_emptied AFTER UPDATE OF format ON soma_indexes
                 WHEN NEW.id = {number} BEGIN DELETE FROM {name}; END""")
-        for table, event in product(filter(None, (index.rows, index.states)), _EVENTS):
+        for table, event in product(filter(None, (index.rows, index.states)), EVENTS):
             self.run(f"""
                 CREATE TRIGGER "{name}_{event}_{table}" AFTER {event} ON "{table}" BEGIN
                     UPDATE soma_indexes SET format = '' WHERE id = {number} AND format <> '';
                 END""")
-        return int(number)
+        return number
 
-    def keep_only(self, used: Collection[object]) -> None:
+    def keep_only(self, used: Collection[object], saved: Collection[Any] = ()) -> None:
         unused = [one for one in list(self.tables) if one not in used or one in self._damaged]
         if unused or self._invalid:
             self.change(lambda: self._drop(unused))
+        unneeded = self.snapshots.unneeded([index.snapshot_key for index in saved])
+        if unneeded and not self._saving:
+            self.change(lambda: self.snapshots.drop(unneeded))
 
     def drop_for(self, names: set[str]) -> None:
         """Drop the indexes of SQL tables that are about to be replaced."""
         self._drop([one for one in self.tables if names & {one.rows, one.states}])
+        self.snapshots.drop_for(names)
 
     def drop_damaged(self) -> bool:
-        """Drop the corrupt indexes, to be built again, and return whether there were any."""
-        damaged = list(self._damaged)
+        """Drop the corrupt indexes, or else all change logs, and return whether there were any."""
+        damaged, logs = list(self._damaged), list(self.snapshots.logs)
         self._drop(damaged)
-        return bool(damaged)
+        if not damaged:
+            self.snapshots.drop(logs)
+        return bool(damaged or logs)
 
     def _drop(self, indexes: Collection[SqlIndex]) -> None:
         for index in indexes:
             self._batches.pop(index, None)
             if index in self.tables:
-                self._remove(self.tables[index])
+                remove(self._connection, self.tables[index])
                 del self.tables[index], self.next_keys[index]
-            self._damaged.discard(index)
+            if index in self._damaged:
+                self._damaged.remove(index)
+                self._reasons[index.rows] = BuildReason.DAMAGED
         for number in list(self._invalid):
-            self._remove(number)
+            remove(self._connection, number)
             self._invalid.remove(number)
 
-    def _remove(self, number: int) -> None:
-        try:
-            with self._connection:
-                self._unregister(number)
-                self.run(f"DROP TABLE IF EXISTS soma_index_{number}")
-        except apsw.CorruptError:  # its pages cannot be freed
-            with self._connection:
-                self._unregister(number)
+    # --- snapshots --------------------------------------------------------------------------------
 
-    def _unregister(self, number: int) -> None:
-        for (trigger,) in self.run(_TRIGGERS, (f"soma_index_{number}_*",)).fetchall():
-            self.run(f'DROP TRIGGER "{trigger}"')
-        self.run("DELETE FROM soma_indexes WHERE id = ?", (number,))
+    def are_snapshots_due(self, indexes: Collection[SqlIndex], tolerated_rows: int) -> bool:
+        """Like `save`, this does not stall the node behind a long write."""
+        if not self._lock.acquire(True, limits.READ_WAIT_SECONDS):
+            return False
+        try:
+            changed = self.snapshots.changed_rows([index.snapshot_key for index in indexes])
+        except apsw.Error:  # a log is damaged
+            return True
+        finally:
+            self._lock.release()
+        return changed is None or changed > tolerated_rows
+
+    def save(self, indexes: Mapping[SqlIndex, Callable[[], SavedEntries | None]]) -> Iterator[bool]:
+        """If the file takes no write, the older snapshots stay."""
+        condition, steps = self._file.condition, self._saving_steps(indexes)
+        self._saving += 1
+        try:
+            while not (condition.doubt or condition.full):
+                if self._lock.acquire(True, limits.READ_WAIT_SECONDS):
+                    try:
+                        if not next(steps, False):
+                            return
+                    finally:
+                        self._lock.release()
+                yield True
+        except apsw.Error:  # the next commit reports it
+            return
+        finally:
+            self._saving -= 1
+
+    def _saving_steps(
+        self, indexes: Mapping[SqlIndex, Callable[[], SavedEntries | None]]
+    ) -> Iterator[bool]:
+        # One log serves all indexes of a table, since each log costs every write a trigger.
+        log_of = cache(self.snapshots.create_log)
+        for index, current_entries in indexes.items():
+            if (current := current_entries()) is not None:
+                yield from self.snapshots.write(index.index, log_of(index.snapshot_key[1]), current)
 
 
 def _decoded(row: tuple[Any, ...] | None) -> TableEntry | None:

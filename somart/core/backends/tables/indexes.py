@@ -1,12 +1,14 @@
 """The indexes of a table on this node (design/storage.md).
 
-A table in memory has its entries in memory. They are built from its rows and change with them. A
-table on disk has them in the database, which writes them together with the rows; the rows that are
-not stored yet are overlaid. An index is built a page at a time, and is used once it is complete.
+A table in memory has its entries in memory. They are built from a snapshot and the rows that differ
+from it, and change with the rows. A table on disk has them in the database, which writes them
+together with the rows; the rows that are not stored yet are overlaid. An index is built a page at a
+time, and is used once it is complete.
 """
 
-from collections.abc import Callable, Collection, Iterable
-from typing import Any, Protocol
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
+from itertools import islice
+from typing import Any, NamedTuple, Protocol
 
 from ...base import limits
 from ...errors import SomaError
@@ -15,7 +17,7 @@ from ...model.slot_properties import SlotRules
 from ...storage.index_entries import ChangedEntries, SortedEntries
 from ...storage.index_questions import EntriesOf, Listing
 from ...storage.index_ranges import IndexIncomplete, IndexRange, IndexUnusable
-from ...storage.indexes import Index, index_of
+from ...storage.indexes import Index, index_of, without_rows
 from ...storage.rows import Key, TableEntry
 
 _SCAN_SPEEDUP = 8
@@ -23,6 +25,13 @@ _SCAN_SPEEDUP = 8
 _ENTRY_BYTES = 80
 _FEW = 100
 """Up to this many entries are counted by reading them."""
+
+
+class SavedEntries(NamedTuple):
+    """The sorted entries of a table. They do not hold for the stored rows of `changed_keys`."""
+
+    entries: list[bytes]
+    changed_keys: Collection[Key]
 
 
 class StoredIndex(Protocol):
@@ -33,6 +42,9 @@ class StoredIndex(Protocol):
 
     def build_some(self) -> bool:
         """Index a page of rows, and return whether the next call can continue."""
+
+    def saved_entries(self) -> SavedEntries | None:
+        """Return all entries if it is complete, and otherwise its snapshot if it has one."""
 
     def flags(self) -> int: ...
 
@@ -47,14 +59,21 @@ class IndexStorage(Protocol):
 
     built_entries: int
     """How many entries its builds have computed."""
-    outdated: int
-    """How many indexes it has found that were computed by other rules."""
 
     def index(self, index: Index, rows: Any, states: Any) -> StoredIndex:
         """Return an index of one of the database's `RowStore`s. Building it creates it."""
 
-    def keep_only(self, used: Collection[StoredIndex]) -> None:
-        """Drop all other indexes, if that is possible now."""
+    def build_reason(self, rows: Any) -> str:
+        """Return why indexes of a `RowStore` have to be built."""
+
+    def keep_only(self, used: Collection[StoredIndex], saved: Collection[StoredIndex] = ()) -> None:
+        """Drop all indexes but `used` and all snapshots but `saved`, if that is possible now."""
+
+    def are_snapshots_due(self, indexes: Collection[Any], tolerated_rows: int) -> bool:
+        """Return whether an index lacks a snapshot, or more rows than these have changed since."""
+
+    def save(self, indexes: Mapping[Any, Callable[[], SavedEntries | None]]) -> Iterator[bool]:
+        """Save what each function returns as its index's snapshot. Yield True after each step."""
 
 
 class IndexedTable(Protocol):
@@ -63,6 +82,7 @@ class IndexedTable(Protocol):
     rules: SlotRules
     version: int
     loading: bool
+    dead: list[Key]
     entry: Callable[[Key], TableEntry | None]
     watchers: tuple[Any, ...]
 
@@ -78,7 +98,7 @@ class IndexedTable(Protocol):
 
     def held(self, key: Key) -> TableEntry | None: ...
 
-    def keys(self, after: Key | None, most: int, /) -> list[Key]: ...
+    def keys(self) -> list[Key]: ...
 
     def unflushed_keys(self) -> Iterable[Key]: ...
 
@@ -87,6 +107,7 @@ class IndexHost[Hosted: IndexedTable](Protocol):
     """The engine that owns a table."""
 
     clock: Callable[[], int]
+    notify: Callable[[str], None]
 
     def index_storage(self) -> IndexStorage | None:
         """Return None without a database."""
@@ -143,8 +164,10 @@ class TableIndex[Indexed: IndexedTable]:
     def reset(self) -> None:
         """Discard everything that was derived from the tables."""
         self._memory = SortedEntries()
-        self._built_to: Key | None = None
+        self._unindexed: dict[Key, None] | None = None
+        """The rows whose entries the memory lacks, or None unless a build there has begun."""
         self._is_in_memory = False
+        self.is_from_snapshot = False
         self._stored: StoredIndex | None = None
         self._recent: ChangedEntries | None = None
         self._paced_at = self.table.version
@@ -153,7 +176,7 @@ class TableIndex[Indexed: IndexedTable]:
 
     @property
     def has_entries_in_memory(self) -> bool:
-        return self._is_in_memory or self._built_to is not None
+        return self._unindexed is not None
 
     def entries_of(self, key: Key) -> list[bytes]:
         """Return the current entries of a row, even if it has expired. Raises SomaError."""
@@ -169,9 +192,13 @@ class TableIndex[Indexed: IndexedTable]:
             self.reset()
         if self._recent is not None:
             self._recent.stale[key] = None
-        if not (self._is_in_memory or (self._built_to is not None and key <= self._built_to)):
-            if key is not None and table.total() == 1 and not table.loading:
-                self.build_some()  # the index of a new table is complete from the start
+        if self._unindexed is None:
+            # The index of a new table is complete from the start. A larger one must not begin
+            # from its snapshot here, since the keys of this commit are not yet known as unstored.
+            if key is not None and self.table.total() == 1 and not table.loading:
+                self.build_some()
+            return
+        if key in self._unindexed:
             return
         if key in self._removed:
             self._removed.remove(key)
@@ -184,7 +211,7 @@ class TableIndex[Indexed: IndexedTable]:
             elif not self.index.is_unaffected(old, new):
                 state = self._state(key)
                 self._memory.replace(entries(key, old, state), entries(key, new, state))
-        except SomaError:  # the other table is corrupt, but the commit stands
+        except SomaError, ValueError:  # a row is corrupt, but the commit stands
             self.reset()
 
     def before_deleting(self, keys: Collection[Key]) -> None:
@@ -216,9 +243,12 @@ class TableIndex[Indexed: IndexedTable]:
 
     def stored(self) -> StoredIndex | None:
         """Return its stored form, unless it is postponed, encrypted or known to fit in memory."""
+        is_in_memory = self.table.resident and not self.table.loading
+        return None if is_in_memory or self.is_postponed else self.storable()
+
+    def storable(self) -> StoredIndex | None:
+        """Return what the database has or could have of it, unless its rows are encrypted."""
         table, machine = self.table, self.machine
-        if (table.resident and not table.loading) or self.is_postponed:
-            return None
         if self._stored is None and all(
             one.stored_rows is not None and not one.rules.encrypted for one in self._sources
         ):
@@ -243,26 +273,40 @@ class TableIndex[Indexed: IndexedTable]:
                 return False
         stored = self.stored()
         has_more = stored is not None and not stored.complete and stored.build_some()
+        self.is_from_snapshot = False
         if stored is None or stored.complete or not self._is_in_memory:
-            self._memory, self._built_to, self._is_in_memory = SortedEntries(), None, False
+            self._memory, self._unindexed, self._is_in_memory = SortedEntries(), None, False
         return has_more
 
     def _build_in_memory(self) -> bool:
         if self.machine is not None:
             self.machine.ready()
-        keys = self.table.keys(self._built_to, limits.ROWS_PER_PAGE)
-        budget = limits.INDEX_STEP_ENTRIES
-        for key in keys:
-            if budget <= 0:
+        if self._unindexed is None:
+            if self._restore_snapshot():
                 return True
+            self._unindexed = dict.fromkeys(reversed(self.table.keys()))
+        unindexed = self._unindexed
+        budget = limits.INDEX_STEP_ENTRIES
+        for key in list(islice(reversed(unindexed), limits.ROWS_PER_PAGE)):
+            if budget <= 0:
+                break
             entries = self.entries_of(key)
             self._memory.replace([], entries)
-            self._built_to = key
+            unindexed.popitem()
             self._rows_built_in_memory += 1
             budget -= len(entries)
-        self._is_in_memory = len(keys) < limits.ROWS_PER_PAGE
-        self._built_to = None if self._is_in_memory else keys[-1]
+        self._is_in_memory = not unindexed
         return not self._is_in_memory
+
+    def _restore_snapshot(self) -> bool:
+        """Begin a build with the saved entries that still hold. Return False if there are none."""
+        storage = self.snapshot_storage()
+        if storage is None or (saved := storage.saved_entries()) is None:
+            return False
+        self._unindexed = dict.fromkeys([*saved.changed_keys, *self._unstored_keys()])
+        self._memory = SortedEntries(without_rows(saved.entries, self._unindexed))
+        self.is_from_snapshot = True
+        return True
 
     def written(self) -> None:
         """Handle stored commits. The build outpaces a bulk load, to free the memory."""
@@ -278,6 +322,31 @@ class TableIndex[Indexed: IndexedTable]:
             )
             self.build_some()
 
+    # --- snapshots --------------------------------------------------------------------------------
+
+    def snapshot_storage(self) -> StoredIndex | None:
+        """Return the holder of its snapshot, unless the table is on disk or small."""
+        table = self.table
+        is_worthwhile = table.loading or table.total() >= limits.INDEX_SNAPSHOT_ROWS
+        return self.storable() if table.resident and is_worthwhile else None
+
+    @property
+    def entries_in_memory(self) -> int:
+        return len(self._memory)
+
+    def snapshot(self) -> SavedEntries | None:
+        """Return a copy of its entries in memory, if they are complete."""
+        if not self._is_in_memory:
+            return None
+        return SavedEntries(self._memory.all(), self._unstored_keys())
+
+    def _unstored_keys(self) -> list[Key]:
+        """Return the keys whose stored rows or states may differ from the current ones."""
+        return [
+            *(*self._host.unstored_keys(source), *source.unflushed_keys(), *source.dead)
+            for source in self._sources
+        ]
+
     # --- reading ----------------------------------------------------------------------------------
 
     def source(self) -> SortedEntries | DiskEntries:
@@ -292,15 +361,13 @@ class TableIndex[Indexed: IndexedTable]:
                 pass
         if self._is_in_memory:
             return self._memory
-        if (stored := self.stored()) is None:
+        stored = self.stored()
+        if stored is None and self._unindexed is None:
             raise IndexUnusable
-        if not stored.complete:
+        if stored is None or not stored.complete:
             raise IndexIncomplete(self.build_some, lambda: self.complete)
         if self._recent is None:
-            unstored = self._host.unstored_keys
-            self._recent = ChangedEntries(
-                key for one in self._sources for key in (*unstored(one), *one.unflushed_keys())
-            )
+            self._recent = ChangedEntries(self._unstored_keys())
         self._recent.update(self.entries_of)
         return DiskEntries(stored, self._recent)
 
@@ -317,10 +384,14 @@ class TableIndexes[Indexed: IndexedTable](dict[str, TableIndex[Indexed]]):
             self[index.text] = TableIndex(index, self._table, machine, self._host)
 
     def stored(self) -> list[StoredIndex]:
-        return [stored for one in self.values() if (stored := one.stored()) is not None]
+        """Return the stored indexes that are in use, or that a build in memory will start from."""
+        in_use = [index.stored() for index in self.values()]
+        unbuilt = [index for index in self.values() if not index.has_entries_in_memory]
+        return list(filter(None, [*in_use, *map(TableIndex.snapshot_storage, unbuilt)]))
 
-    def build_some(self) -> bool:
-        return any(one.build_some() for one in self.values())
+    def saved(self) -> list[StoredIndex]:
+        """Return the indexes that should have snapshots."""
+        return list(filter(None, map(TableIndex.snapshot_storage, self.values())))
 
     def written(self) -> None:
         for one in self.values():
