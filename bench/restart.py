@@ -7,6 +7,8 @@ updates of a twentieth of the rows. Times are in CPU time, but for the first. Re
 """
 
 import argparse
+import os
+import signal
 import sys
 import tempfile
 import time
@@ -79,7 +81,8 @@ def measure(folder, port, rows):
         store(node, rows)
         node.server.kill()
         node = restart("`kill -9` in a bulk load")
-        node.server.stop()
+        os.kill(node.server.pid, signal.SIGTERM)  # `stop` would kill it after a second
+        wait_for(lambda: not Path(f"/proc/{node.server.pid}").exists(), "the node to stop")
         node = restart("SIGTERM")
         store(node, rows, step=20, salt=1)
         node.server.kill()

@@ -829,7 +829,7 @@ INDEX_SNAPSHOT_PAUSE_MS = 2_000
 INDEX_SNAPSHOT_ENTRIES_PER_MS = 300
 """The least time between a table's snapshots, and the most entries that they save on average."""
 
-INDEX_SNAPSHOT_STEP_ENTRIES = 25_000
+INDEX_SNAPSHOT_STEP_ENTRIES = 100_000
 """The entries in one blob of a snapshot, which is written in one step."""
 
 INDEX_KEY_BYTES = 1_280

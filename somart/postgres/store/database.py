@@ -158,7 +158,11 @@ class Database:
             is_long = began - started > limits.POSTGRES_REFRESH_SECONDS
             if is_long:
                 names = ", ".join(dict.fromkeys(f"'{table.name}'" for table in unbuilt))
-                report(f"an index of {names} is being built: {indexes.rows:,} rows so far{problem}")
+                reason = "the database does not have it yet"
+                if any(table.has_foreign_indexes for table in unbuilt):
+                    reason = "the stored one is of another version of Unicode, a time zone or Soma"
+                progress = f"{indexes.rows:,} rows so far{problem}"
+                report(f"an index of {names} is being built: {progress}; {reason}")
             is_stuck = problem or (is_long and not has_more)
             await trio.sleep(
                 limits.POSTGRES_REFRESH_SECONDS if is_stuck else trio.current_time() - began

@@ -172,5 +172,6 @@ def test_a_node_that_may_not_scan_is_ready_after_the_rebuild(tmp_path, monkeypat
     options = "--cache", "1MiB", "--data", str(tmp_path / "data")
     with ServedNode(tmp_path, "a", None, *options, program=tmp_path / "app.cell") as node:
         assert node.wait_ready().call("normal", name="Bob") == 0
-        assert "rebuilding 2 of the stored indexes" in node.log
+        assert "6,000 rows: a time zone, Unicode or a builtin has changed" in node.log
+        assert "the indexes of 'Shop.rows' are built" in node.log
         assert node.get("/__soma/state")["time_zones"] == tzdata.IANA_VERSION

@@ -729,7 +729,7 @@ class Database:
             self._lock.release()
 
     def live_bytes(self) -> int:
-        """Return the size that `vacuum` would leave, roughly. Raises SomaError."""
+        """Return the size of the file without free pages and snapshots. Raises SomaError."""
         sql = "SELECT (page_count - freelist_count) * page_size FROM "
         sql += "pragma_page_count, pragma_freelist_count, pragma_page_size"
         snapshots = self.index_storage().snapshots
@@ -739,11 +739,11 @@ class Database:
                 f"cannot read '{self.path}'",
             )
 
-    def drop_index_snapshots(self) -> None:
-        """Drop all snapshots of indexes, since they may show deleted rows. Raises SomaError."""
+    def drop_outdated_snapshots(self) -> None:
+        """Drop the snapshots of indexes that may show deleted rows. Raises SomaError."""
         snapshots = self.index_storage().snapshots
         with self._lock:
-            _guarded(lambda: snapshots.drop(snapshots.unneeded(())), f"cannot write '{self.path}'")
+            _guarded(snapshots.drop_outdated, f"cannot write '{self.path}'")
 
     def vacuum(self) -> None:
         """Rewrite the file with only its live rows. Raises SomaError."""

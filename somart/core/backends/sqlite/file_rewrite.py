@@ -41,15 +41,17 @@ async def rewrite_files(engine: StandaloneEngine) -> None:
                     await trio.lowlevel.checkpoint()
         while database.purge_replaced_rows():
             await trio.lowlevel.checkpoint()
-        database.drop_index_snapshots()
+        engine.save_indexes()
+        database.drop_outdated_snapshots()
         await trio.to_thread.run_sync(database.vacuum)
 
 
 async def prepare_files_for_stop(engine: StandaloneEngine) -> None:
-    """Rewrite the files unless that would take long or fails, and save the indexes."""
+    """Save the indexes of a node that is stopping, and rewrite its files unless they are large."""
     if engine.database is None or engine.health_problem() or engine.is_disk_full():
         return
     with suppress(SomaError, OSError):
         if cast("Database", engine.database).live_bytes() <= limits.STOP_PURGE_BYTES:
             await rewrite_files(engine)
-        engine.save_indexes()
+        else:
+            engine.save_indexes()

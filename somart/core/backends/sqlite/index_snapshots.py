@@ -158,6 +158,10 @@ class IndexSnapshots:
         """Return the numbers that the snapshots of some indexes do not need. This needs no lock."""
         return self._numbers.difference(*(self.saved.get(index, ()) for index in used))
 
+    def drop_outdated(self) -> None:
+        """Drop all but the snapshots whose rows have not changed."""
+        self.drop(self.unneeded([index for index in self.saved if not self.changed_rows([index])]))
+
     def drop_for(self, names: Collection[str]) -> None:
         """Drop the snapshots of some SQL tables."""
         self.drop(

@@ -258,7 +258,8 @@ def update_layouts(tables: Mapping[str, PostgresTable], rows: Iterable[Sequence[
             table.id, table.estimate = table_id, size
             # An entry would reveal the values of an encrypted table.
             table.indexes = {} if table.rules.encrypted else _known(tables, table, indexes or ())
-            table.has_server_entries = has_states or len(table.indexes) < len(indexes or ())
+            table.has_foreign_indexes = len(table.indexes) < len(indexes or ())
+            table.has_server_entries = has_states or table.has_foreign_indexes
 
 
 def _known(

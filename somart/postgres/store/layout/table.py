@@ -65,6 +65,7 @@ class PostgresTable(RemoteTable):
     """A table in one database. `id` and `cipher` are set when the store is opened.
 
     * `indexes`: those in the database that this node maintains, as of a short while ago.
+    * `has_foreign_indexes`: the database has indexes whose entries this node cannot compute.
     * `has_server_entries`: the server computes entries for its writes, because an index has
       states or is unknown to this node.
     * `pending`: the latest write of each key among this node's unfinished commits.
@@ -79,7 +80,7 @@ class PostgresTable(RemoteTable):
         super().__init__(name, rules, log, ids)
         self.id = 0
         self.indexes: dict[Index, StoredIndex] = {}
-        self.has_server_entries = False
+        self.has_foreign_indexes = self.has_server_entries = False
         self.cipher: Cipher | None = None
         self.pending: dict[Key, Write] = {}
         self.staleness = 0.0
