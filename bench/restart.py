@@ -17,7 +17,8 @@ from pathlib import Path
 from processes import Server, wait_for
 from request_costs import SOMA, Node, cpu_seconds, print_row
 
-PROGRAM = """cell type Usage { id: Int, region: String, meter: String, units: Int, day: Int, note: String }
+PROGRAM = """
+cell type Usage { id: Int, region: String, meter: String, units: Int, day: Int, note: String }
 cell Billing [public] {
     memory { usage: Map<Int, Usage> }
     on store(first: Int, count: Int, step: Int, salt: Int) [POST "/store"] {
@@ -25,17 +26,21 @@ cell Billing [public] {
             let id = first + n * step
             let units = (id * 37 + salt) % 1000
             let note = "tea{id % 100} cake{id % 13}"
-            usage.set(id, { id, region: "r{id % 7}", meter: "m{id % 5}", units, day: id * 11 % 365, note })
+            let day = id * 11 % 365
+            usage.set(id, { id, region: "r{id % 7}", meter: "m{id % 5}", units, day, note })
         }
     }
     on list(region: String?, meter: String?, sort: String) [GET "/list"] {
         require contains(["day", "units"], sort) else 422 "no such column"
         usage.values
-            |> filter(u => (region == () || u.region == region) && (meter == () || u.meter == meter))
+            |> filter(u => region == () || u.region == region)
+            |> filter(u => meter == () || u.meter == meter)
             |> sort_by(sort)
             |> take(50)
     }
-    on search(words: String) [GET "/search"] { usage.values |> text_search(words, "note") |> take(50) }
+    on search(words: String) [GET "/search"] {
+        usage.values |> text_search(words, "note") |> take(50)
+    }
 }"""
 PAGES = ("/list?sort=units", "/list?sort=day&region=r3&meter=m1", "/search?words=tea42+cake7")
 BATCH = 5_000

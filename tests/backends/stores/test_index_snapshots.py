@@ -1,12 +1,13 @@
 """A start takes the indexes of tables in memory from snapshots, and they equal scans."""
 
 import sqlite3
-from contextlib import closing
+from contextlib import closing, contextmanager
 from dataclasses import replace
 from functools import cache
 from itertools import count
 from random import Random
 from shutil import copytree
+from unittest.mock import AsyncMock, patch
 
 import pytest
 import trio
@@ -38,7 +39,7 @@ cell Shop {
     on delete(first: Int, count: Int) {
         for id in range(first, first + count) { orders.delete(id)  loose.delete(id) }
     }
-    on pay(id: Int) { if orders.has(id) && get_status("{id}") == "open" { transition("{id}", "paid") } }
+    on pay(id: Int) { if get_status("{id}") == "open" { transition("{id}", "paid") } }
     on of(customer: Int) { orders.values |> filter(o => o.customer == customer) |> take(3) }
     on paid() { orders.values |> count(o => get_status(o.id) == "paid") }
     on sums() { orders.values |> agg("customer", "cents:sum") }
@@ -87,6 +88,12 @@ class Shop:
         while self.engine.index_some():
             pass
 
+    @contextmanager
+    def stalled_disk(self):
+        """Keep the commits of the block from the disk."""
+        with patch.multiple(self.engine, flush=lambda *_: True, wait_durable=AsyncMock()):
+            yield
+
     def kill(self):
         """Continue with the files as they are now."""
         remains = copytree(self.folder, next(self._copies))
@@ -108,8 +115,7 @@ class Shop:
 
         self.lines.clear()
         self.open()
-        with pytest.MonkeyPatch.context() as patch:
-            patch.setattr(TableIndex, "entries_of", recording)
+        with patch.object(TableIndex, "entries_of", recording):
             self.settle()
         self.audit()
         return computed
@@ -120,7 +126,7 @@ class Shop:
         assert not index_mismatches(self.engine)
         for index in indexes_of(self.engine):  # a marker that stays would make queries scan
             if (snapshot := index.snapshot()) is not None:
-                scanned = [*index.entries_of(key) for key in index.table.keys()]
+                scanned = [*index.entries_of(key) for key, _ in index.table.items()]
                 assert snapshot.entries == sorted(scanned)
 
 
@@ -145,6 +151,18 @@ def test_a_start_computes_only_the_rows_that_have_changed(shop):
     shop.engine.save_indexes()
     shop.kill()
     assert shop.computed_at_start() == {}
+
+
+def test_rows_that_have_expired_only_in_memory_keep_their_entries(shop):
+    shop.call("put", 3, 1000, "cake")
+    shop.now += 61_000
+    with patch.object(limits, "INDEX_SNAPSHOT_ROWS", 0):
+        assert shop.call("visited", 1) == 0
+        shop.engine.save_indexes()
+    shop.kill()
+    shop.now -= 61_000
+    shop.computed_at_start()
+    assert shop.call("visited", 1) == ROWS // 5
 
 
 def test_a_table_that_fits_in_memory_again_starts_from_its_stored_indexes(shop):
@@ -273,14 +291,17 @@ def test_indexes_equal_scans_after_kills_at_random_moments(shop, seed):
                 lose_a_commit(shop.app, "put", (rng.randrange(ROWS), 99, "lost"))
             if rng.random() < 0.2:
                 shop.call("visited", 1)  # it removes expired rows, but only from the memory
-        with pytest.MonkeyPatch.context() as patch:  # these commits never reach the disk
-            patch.setattr(shop.engine, "flush", lambda *_: None)
+        with shop.stalled_disk():
             write_something(shop, rng)
             if rng.random() < 0.5:
                 shop.engine.save_indexes()
             work_in_background(shop, rng)
         shop.kill()
         shop.open(cache=rng.choice([limits.CACHE_BYTES] * 3 + [30_000, 0]))
-        if rng.random() < 0.7:
-            shop.audit()
+        with shop.stalled_disk():
+            if rng.random() < 0.5:
+                write_something(shop, rng)
+            if rng.random() < 0.7:
+                shop.audit()
+        shop.engine.flush()
     shop.audit()
