@@ -825,7 +825,7 @@ INDEX_SNAPSHOT_CHANGED_SHARE = 16
 INDEX_SNAPSHOT_AGE_MS = 3_600_000
 """A snapshot is renewed once one row in so many has changed, or any row and it is so old."""
 
-INDEX_SNAPSHOT_PAUSE_MS = 2_000
+INDEX_SNAPSHOT_PAUSE_MS = 5_000
 INDEX_SNAPSHOT_ENTRIES_PER_MS = 300
 """The least time between a table's snapshots, and the most entries that they save on average."""
 

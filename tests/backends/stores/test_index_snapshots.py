@@ -276,7 +276,7 @@ def write_something(shop, rng):
 
 
 def work_in_background(shop, rng):
-    shop.now += rng.choice([0, 2_000, 25_000])
+    shop.now += rng.choice([0, 5_000, 25_000])
     for _ in range(rng.randrange(12)):
         shop.engine.index_some()
 

@@ -199,7 +199,7 @@ class StandaloneEngine(StoreOf[Table, TableReader]):
         return None if self.database is None else self.database.index_storage()
 
     def drop_unused_indexes(self) -> None:
-        """Drop the stored indexes of other programs, and of tables that are in memory again."""
+        """Drop the stored indexes and snapshots that no table needs."""
         if self._upkeeps and (storage := self.index_storage()) is not None:
             used = [*upkeep.indexes.stored() for upkeep in self._upkeeps]
             storage.keep_only(used, [*upkeep.indexes.saved() for upkeep in self._upkeeps])

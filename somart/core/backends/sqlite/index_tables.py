@@ -419,8 +419,8 @@ class IndexTables:
     # --- snapshots --------------------------------------------------------------------------------
 
     def are_snapshots_due(self, indexes: Collection[SqlIndex], tolerated_rows: int) -> bool:
-        """Like `save`, this does not stall the node behind a long write."""
-        if not self._lock.acquire(True, limits.READ_WAIT_SECONDS):
+        """Return False during a write, which could stall the node."""
+        if not self._lock.acquire(blocking=False):
             return False
         try:
             changed = self.snapshots.changed_rows([index.snapshot_key for index in indexes])

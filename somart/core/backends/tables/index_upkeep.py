@@ -18,7 +18,8 @@ class IndexUpkeep:
         self._entries_before = 0
         self._saving: Iterator[bool] = iter(())
         self._saved_at = host.clock()
-        self._checked_at = self._pause = 0
+        self._pause = 0
+        """The milliseconds from the start of the last snapshots until the next ones may start."""
 
     def build_some(self) -> bool:
         """Take a step of a build, and return whether there was one to take."""
@@ -58,13 +59,12 @@ class IndexUpkeep:
         """Take a step of saving the snapshots if they are due, and return whether there was one."""
         if next(self._saving, False):
             return True
-        now = self._host.clock()
-        if 0 <= now - self._checked_at < self._pause:
+        age = self._host.clock() - self._saved_at
+        if 0 <= age < self._pause:
             return False
-        self._checked_at, self._pause = now, limits.INDEX_SNAPSHOT_PAUSE_MS
-        rows = self._table.total()
-        is_old = now - self._saved_at >= limits.INDEX_SNAPSHOT_AGE_MS
-        return self._begin_saving(0 if is_old else rows // limits.INDEX_SNAPSHOT_CHANGED_SHARE)
+        if age >= limits.INDEX_SNAPSHOT_AGE_MS:
+            return self._begin_saving(0)
+        return self._begin_saving(self._table.total() // limits.INDEX_SNAPSHOT_CHANGED_SHARE)
 
     def save(self) -> None:
         """Leave no snapshot that is outdated."""
@@ -87,5 +87,6 @@ class IndexUpkeep:
         self._saving = storage.save({stored: index.snapshot for stored, index in indexes.items()})
         self._saved_at = self._host.clock()
         entries = sum(index.entries_in_memory for index in indexes.values())
-        self._pause = max(self._pause, entries // limits.INDEX_SNAPSHOT_ENTRIES_PER_MS)
+        pause = entries // limits.INDEX_SNAPSHOT_ENTRIES_PER_MS
+        self._pause = max(pause, limits.INDEX_SNAPSHOT_PAUSE_MS)
         return True
