@@ -826,8 +826,8 @@ INDEX_SNAPSHOT_AGE_MS = 3_600_000
 """A snapshot is renewed once one row in so many has changed, or any row and it is so old."""
 
 INDEX_SNAPSHOT_PAUSE_MS = 5_000
-INDEX_SNAPSHOT_ENTRIES_PER_MS = 300
-"""The least time between a table's snapshots, and the most entries that they save on average."""
+INDEX_SNAPSHOT_PAUSE_FACTOR = 20
+"""The least time between a table's snapshots: in all, and as a multiple of the time they took."""
 
 INDEX_SNAPSHOT_STEP_ENTRIES = 100_000
 """The entries in one blob of a snapshot, which is written in one step."""

@@ -18,8 +18,8 @@ class IndexUpkeep:
         self._entries_before = 0
         self._saving: Iterator[bool] = iter(())
         self._saved_at = host.clock()
-        self._pause = 0
-        """The milliseconds from the start of the last snapshots until the next ones may start."""
+        self._spent = self._pause = 0
+        """The milliseconds that the last snapshots took, and from their start until the next."""
 
     def build_some(self) -> bool:
         """Take a step of a build, and return whether there was one to take."""
@@ -57,9 +57,13 @@ class IndexUpkeep:
 
     def save_some(self) -> bool:
         """Take a step of saving the snapshots if they are due, and return whether there was one."""
+        now = self._host.clock()
         if next(self._saving, False):
+            self._spent += self._host.clock() - now
+            pause = self._spent * limits.INDEX_SNAPSHOT_PAUSE_FACTOR
+            self._pause = max(self._pause, pause)
             return True
-        age = self._host.clock() - self._saved_at
+        age = now - self._saved_at
         if 0 <= age < self._pause:
             return False
         if age >= limits.INDEX_SNAPSHOT_AGE_MS:
@@ -86,7 +90,5 @@ class IndexUpkeep:
             return False
         self._saving = storage.save({stored: index.snapshot for stored, index in indexes.items()})
         self._saved_at = self._host.clock()
-        entries = sum(index.entries_in_memory for index in indexes.values())
-        pause = entries // limits.INDEX_SNAPSHOT_ENTRIES_PER_MS
-        self._pause = max(pause, limits.INDEX_SNAPSHOT_PAUSE_MS)
+        self._spent, self._pause = 0, limits.INDEX_SNAPSHOT_PAUSE_MS
         return True
