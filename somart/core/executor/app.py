@@ -155,6 +155,8 @@ class App:
         self.rate_counters = declare_rate_counters(spec, self.engine)
         self.resets_rate_limits = resets_rate_limits(spec)
         self.calls = ReentrantCalls()
+        self.http_port: int | None = None
+        """The port on which a node serves this app."""
         self.doubles: Any = None
         """The `Doubles` of an app under test."""
         self.bulk_import: Any = None

@@ -291,6 +291,7 @@ class ServerNode:
             else:
                 app = await self._open_app_on_database(http_listeners, stopper)
             with app:
+                app.http_port = self.http_port
                 app.calls.ports.add(self.http_port)
                 self._options.jobs.apply(app)
                 await self._serve(app, http_listeners, stopper)

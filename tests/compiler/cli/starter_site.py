@@ -64,9 +64,9 @@ class Site:
         self._smtp, self._browser = smtp, browser
         self._accounts = set()
 
-    def visitor(self):
+    def visitor(self, locale="en-US"):
         """Return a tab of a new browser profile, which accepts all dialogs."""
-        context = self._browser.new_context(base_url=self.url, viewport=DESKTOP)
+        context = self._browser.new_context(base_url=self.url, viewport=DESKTOP, locale=locale)
         context.set_default_timeout(60_000)
         page = context.new_page()
         page.on("dialog", lambda dialog: dialog.accept())
@@ -91,12 +91,18 @@ class Site:
         api(page, "POST", "/password-links", email=email)
         return self.password_link(page, email)
 
-    def password_link(self, page, email):
+    def password_link(self, page, email, subject="Choose your password"):
         """Return a mailed link once it works, which is when the job that sent it has committed."""
-        link = self.link(email, "Choose your password")
+        link = self.link(email, subject)
         data = {"email": email, "token": link.partition("token=")[2]}
         check = "/api/password-links/check"
         wait_until(lambda: page.request.post(check, data=data).ok, "the link works")
+        return link
+
+    def confirmation_link(self, page, email):
+        """Return the link to a user's new address, once the job that sent it has committed."""
+        link = self.link(email, "Confirm")
+        wait_until(lambda: email in page.request.get("/email").text(), "the link works")
         return link
 
     def mail(self, to, subject):
@@ -179,6 +185,12 @@ def press(page, name, row=None):
         control(page, "Menu").click()  # on a phone
     with page.expect_navigation():
         control(page, name, row).click()
+
+
+def choose_in_user_menu(page, name):
+    page.locator(".ui-user").click()
+    with page.expect_navigation():
+        page.locator("#ui-user-menu").get_by_text(name, exact=True).click()
 
 
 def field(page, label):

@@ -6,6 +6,7 @@ from tests.compiler.cli.starter_site import (
     BOB,
     PASSWORD,
     api,
+    choose_in_user_menu,
     end_session,
     fill,
     join,
@@ -32,7 +33,7 @@ def tour(site):
     org = new_org(ann)
     yield from _notes(ann, bob, org)
     yield from _members(ann, bob, org)
-    yield from _account(ann, org)
+    yield from _account(site, ann, org)
 
 
 def _opened(page, address, buttons):
@@ -49,7 +50,10 @@ def _entry(site):
     yield "login", page
     submit(page, "Log in", {ADDRESS: LONG_ADDRESS, "Password": "a guess"})
     yield "login-rejected", page
-    page.goto("/link")
+    page.goto("/reset")
+    yield "reset", page
+    page.goto("/signup")
+    yield "signup", page
     submit(page, "Send me a link", {ADDRESS: LONG_ADDRESS})
     yield "link-sent", page
     link = site.password_link(page, LONG_ADDRESS)
@@ -84,6 +88,8 @@ def _notes(ann, bob, org):
     api(ann, "PATCH", f"/notes/{note['id']}", body="Ship on Friday.")
     submit(ann, "Save", {"Text": "Ship on Monday."})
     yield "edit-conflict", ann
+    ann.goto(f"{org}/notes/{note['id']}")
+    yield "note", ann
     bob.goto(org)
     yield "not-a-member", bob
 
@@ -94,10 +100,10 @@ def _members(ann, bob, org):
     yield "home-invited", bob
     join(ann, org, bob)
     ann.goto(f"{org}/members")
-    press(ann, "Invite")
-    submit(ann, "Invite", {ADDRESS: BOB})
+    press(ann, "Invite a member")
+    submit(ann, "Invite a member", {ADDRESS: BOB})
     yield "invite-rejected", ann
-    submit(ann, "Invite", {ADDRESS: "cat@example.com"})
+    submit(ann, "Invite a member", {ADDRESS: "cat@example.com"})
     yield "members", ann
     buttons = [("Change role", BOB), ("Make owner", BOB), ("Remove", BOB), ("Withdraw",)]
     yield from _opened(ann, f"{org}/members", buttons)
@@ -109,16 +115,17 @@ def _members(ann, bob, org):
     yield from _opened(ann, ann.url, [("Delete organisation",)])
 
 
-def _account(ann, org):
+def _account(site, ann, org):
     ann.goto("/")
     yield "home", ann
-    press(ann, "Account")
+    choose_in_user_menu(ann, "Your account")
     yield "account", ann
     buttons = [("Change address",), ("Delete account",), ("Change password",)]
     yield from _opened(ann, "/account", buttons)
     submit(ann, "Change password", {"Current password": "a guess", "New password": PASSWORD})
     yield "change-password-rejected", ann
-    ann.goto("/email#email=new%40example.com&token=a-guess")
+    api(ann, "POST", "/me/email-links", email="new@example.com", password=PASSWORD)
+    ann.goto(site.confirmation_link(ann, "new@example.com"))
     yield "confirm-address", ann
     ann.goto("/nowhere")
     yield "not-found", ann

@@ -16,6 +16,8 @@ from somac.cli import run_command
 from somac.cli.source_commands.new import STARTERS
 from somart.core.executor.python.call_state import CallState
 from tests.compiler.cli.smtp_server import running_smtp_server
+from tests.support.nodes import ServedNode
+from tests.support.waiting import wait_until
 
 pytestmark = pytest.mark.slow
 
@@ -166,6 +168,15 @@ def test_a_node_with_wrong_mail_settings_does_not_start(product, settings, messa
         command, cwd=product, env=os.environ | settings, capture_output=True, text=True, timeout=120
     )
     assert (node.returncode, message in node.stderr) == (1, True), node.stderr
+
+
+def test_a_link_leads_to_the_port_that_is_served(product, tmp_path):
+    with ServedNode(tmp_path, "a", "", program=product / "main.cell") as node:
+        node.wait_ready()
+        headers = {"Content-Type": "application/json"}
+        node.request("POST", "/api/password-links", {"email": "ann@example.com"}, headers)
+        wait_until(lambda: "token=" in node.log, "the mail is printed")
+        assert f" http://localhost:{urlsplit(node.url).port}/password#" in node.log
 
 
 @pytest.mark.parametrize(

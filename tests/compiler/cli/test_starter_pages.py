@@ -17,6 +17,7 @@ from tests.compiler.cli.starter_site import (
     PASSWORD,
     PHONE,
     api,
+    choose_in_user_menu,
     control,
     end_session,
     field,
@@ -81,6 +82,12 @@ def stored(page, org):
     return [(note["title"], note["body"]) for note in api(page, "GET", f"{org}/notes")["items"]]
 
 
+def downloaded(page, name):
+    with page.expect_download() as download:
+        control(page, name).click()
+    return download.value.path().read_text("utf-8-sig")
+
+
 def start_note(page, org, title="Plan"):
     page.goto(org)
     press(page, "New note")
@@ -101,6 +108,53 @@ def test_every_page_is_accessible_and_fits_a_phone(site):
         assert page.title().startswith(page.locator("h1").inner_text())
         titles.add(page.title())
     assert {"Notes · Acme", "Members · Acme", "Log in · Notebook"} <= titles
+
+
+def test_a_note_has_a_page_with_its_dates_and_history(ann, bob):
+    org = new_org(ann)
+    join(ann, org, bob)
+    api(bob, "POST", f"{org}/notes", title="Plan", body="First draft")
+    ann.goto(org)
+    press(ann, "Plan")
+    press(ann, "Edit note")
+    submit(ann, "Save", {"Text": "Second draft"})
+    expect(ann.locator("main > dl dt")).to_have_text(["Author", "Created", "Last changed", "Text"])
+    changed, created = ann.locator(".ui-history > li").all()
+    expect(changed).to_contain_text(re.compile(f"{ANN}.*First draft → Second draft", re.DOTALL))
+    expect(created).to_contain_text(BOB)
+    dates = [time.get_attribute("datetime") for time in ann.locator("time").all()]
+    assert dates[0] == dates[3] < dates[1] == dates[2]
+
+    press(ann, "Delete note")
+    expect(ann.get_by_text("in its history for 90 days")).to_be_visible()
+    press(ann, "Delete note")
+    expect(ann.get_by_role("status")).to_have_text("Deleted.")
+    assert stored(ann, org) == []
+
+
+def test_exports_are_files_that_name_people_by_their_addresses(ann):
+    org = new_org(ann, ("Plan", "Ship it"))
+    ann.goto(org)
+    assert downloaded(ann, "CSV").splitlines()[1] == f"Plan,Ship it,{ANN}"
+    press(ann, "Settings")
+    assert json.loads(downloaded(ann, "Export notes"))["author_email"] == ANN
+    assert downloaded(ann, "Export members").splitlines()[1] == f"{ANN},Owner"
+
+
+def test_a_user_chooses_a_language_and_a_zone(site):
+    email, page = "greta@example.com", site.visitor("de-DE")
+    page.goto("/signup")
+    submit(page, "Link senden", {"E-Mail-Adresse": email})
+    page.goto(site.password_link(page, email, "Wählen Sie Ihr Passwort"))
+    submit(page, "Speichern", {"Neues Passwort": PASSWORD})
+    choose_in_user_menu(page, "Ihr Konto")
+    page.get_by_label("Sprache").select_option(label="English")
+    page.get_by_label("Zeitzone").select_option("Asia/Tokyo")
+    press(page, "Speichern")
+    page.goto(new_org(page, "Plan"))
+    press(page, "Plan")
+    expect(page.locator("h1")).to_have_text("Note: Plan")
+    expect(page.locator("time").first).to_contain_text("JST")
 
 
 # --- the user's place ---
@@ -174,7 +228,7 @@ def test_a_text_outlasts_its_session(ann):
     press(ann, "Send again")
     assert stored(ann, org) == [("Plan", "An hour of work")]
 
-    press(ann, "Account")
+    choose_in_user_menu(ann, "Your account")
     end_session(ann)
     press(ann, "Log out")
     expect(ann.get_by_text("Log in").first).to_be_visible()
@@ -235,8 +289,8 @@ def test_a_rejection_is_at_its_field(ann):
     submit(ann, "Create", {"Name": "  "})
     expect_error(ann, "Name", "required")
     ann.goto(f"{org}/members")
-    press(ann, "Invite")
-    submit(ann, "Invite", {ADDRESS: ANN})
+    press(ann, "Invite a member")
+    submit(ann, "Invite a member", {ADDRESS: ANN})
     expect_error(ann, ADDRESS, "a member already")
     ann.goto("/account")
     press(ann, "Change password")
@@ -251,9 +305,8 @@ def test_a_rejection_is_at_its_field(ann):
 
 def test_back_shows_no_note_after_a_logout(ann):
     ann.goto(new_org(ann, "Private"))
-    press(ann, "Account")
-    press(ann, "Log out")
-    ann.evaluate("history.go(-2)")
+    choose_in_user_menu(ann, "Log out")
+    ann.evaluate("history.back()")
     ann.wait_for_url(re.compile(r"/login\?back=.*orgs"))
     expect(ann.locator("h1")).to_have_text("Log in")
 
@@ -304,13 +357,39 @@ def test_a_used_link_fails_before_the_password_is_typed(site):
     assert not any(link.partition("token=")[2] in target for target in site.balancer.targets)
 
 
+def test_a_reset_has_its_own_page_and_is_confirmed_by_mail(site):
+    email = "rita@example.com"
+    site.user(email)
+    page = site.visitor()
+    page.goto("/")
+    press(page, "Forgot your password?")
+    expect(page.locator("h1")).to_have_text("Reset your password")
+    submit(page, "Send me a link", {ADDRESS: email})
+    expect(page.get_by_role("status")).to_contain_text("A link is on its way")
+    page.goto(site.password_link(page, email))
+    assert site.mail(email, "has changed") == []
+    submit(page, "Save", {"New password": "sencha-at-noon"})
+    wait_until(lambda: site.mail(email, "Your password has changed"), "the user is told")
+
+
+def test_the_support_page_cannot_store_an_address_that_locks_its_user_out(site, bob):
+    olga = site.user(OLGA)
+    olga.goto(f"/__soma/data#slot=Accounts.accounts&key={api(bob, 'GET', '/me')['id']}")
+    for email in (f"{BOB} ", BOB.title(), "not an address"):
+        field(olga, "email").fill(email)
+        with olga.expect_response("**/__soma/rows") as saved:
+            control(olga, "Save").click()
+        assert not saved.value.ok
+    assert api(bob, "GET", "/me")["email"] == BOB
+
+
 # --- a team, from its first mail to its deletion ---
 
 CAT, EVE, EVA = (f"{name}@example.org" for name in ("cat", "eve", "eva"))
 
 
 def sign_up(site, page, email):
-    press(page, "Sign up, or reset your password")
+    press(page, "Sign up")
     submit(page, "Send me a link", {ADDRESS: email})
     page.goto(site.password_link(page, email))
     submit(page, "Save", {"New password": PASSWORD})
@@ -334,27 +413,30 @@ def correct_a_note(olga):
 
 
 def change_address_on_another_device(site, eve):
-    press(eve, "Account")
+    choose_in_user_menu(eve, "Your account")
     press(eve, "Change address")
     submit(eve, "Change address", {ADDRESS: EVA, "Password": PASSWORD})
     eva = site.visitor()
-    eva.goto(site.link(EVA, "Confirm"))
+    eva.goto(site.confirmation_link(eve, EVA))
     submit(eva, "Log in", {ADDRESS: EVE, "Password": "a guess"})
     submit(eva, "Log in", {"Password": PASSWORD})
+    expect(eva.get_by_text(f"You will log in with {EVA}.")).to_be_visible()
     press(eva, "Confirm")
-    expect(eva.locator("dd")).to_have_text(EVA)
+    expect(eva.locator("dd").first).to_have_text(EVA)
     wait_until(lambda: site.mail(EVE, EVA), "the old address is told")
     return eva
 
 
 def export_and_delete(owner):
     press(owner, "Settings")
-    with owner.expect_download() as export:
-        control(owner, "Export notes").click()
-    assert json.loads(export.value.path().read_text())["title"] == "Corrected"
+    assert json.loads(downloaded(owner, "Export notes"))["title"] == "Corrected"
     press(owner, "Delete organisation")
     expect(owner.get_by_text("Tea Ltd and all its notes will be deleted")).to_be_visible()
+    expect(owner.locator(".ui-form p").first).to_contain_text(
+        re.compile("90 days.*invitations.*7 days")
+    )
     press(owner, "Delete organisation")
+    expect(owner.get_by_role("status")).to_have_text("The organisation is deleted.")
     expect(owner.locator("h1")).to_have_text("Your organisations")
     assert "Tea Ltd" not in owner.content()
 
@@ -368,8 +450,8 @@ def test_a_team_uses_the_product(site):
     start_note(cat, org, MARKUP)
     press(cat, "Save")
     press(cat, "Members")
-    press(cat, "Invite")
-    submit(cat, "Invite", {ADDRESS: EVE})
+    press(cat, "Invite a member")
+    submit(cat, "Invite a member", {ADDRESS: EVE})
 
     eve.goto(site.link(EVE, "You are invited"))
     sign_up(site, eve, EVE)
@@ -382,10 +464,14 @@ def test_a_team_uses_the_product(site):
     cat.reload()
     press(cat, "Make owner", EVA)
     press(cat, "Make owner")
-    press(cat, "Account")
+    choose_in_user_menu(cat, "Your account")
     press(cat, "Delete account")
     expect(cat.get_by_text("You lose your account")).to_be_visible()
+    expect(cat.locator(".ui-submit .ui-danger")).to_have_text("Delete account")
     submit(cat, "Delete account", {"Password": PASSWORD})
+    expect(cat.get_by_role("status")).to_have_text("Your account is deleted.")
     eva.goto(org)
     expect(eva.locator("tbody tr")).to_contain_text("A former member")
+    press(eva, "Corrected")
+    assert CAT not in eva.content()
     export_and_delete(eva)
