@@ -3,10 +3,17 @@
 # Helper methods call handlers, so their `self` is the subclass.
 # mypy: disable-error-code="misc"
 
-from ._somart import FAILURES, Cell, ScaleSpec, Value, handler, ops, preempt, std
-from .types import FormOfLoginInput, FormOfRequestLinkInput, FormOfSetPasswordInput
+from ._somart import FAILURES, Cell, ScaleSpec, Value, handler, ops, preempt, read_ahead, std
+from .types import (
+    FormOfLoginInput,
+    FormOfRequestLinkInput,
+    FormOfRequestLinkInput2,
+    FormOfSetPasswordInput,
+)
 lazy from .entry_pages import EntryPages
 lazy from .program import App
+
+_PLANS: std.PlanFile = std.PlanFile(globals(), "_entry_pages_plans.json")
 
 
 class _EntryPagesBase(Cell):
@@ -15,28 +22,37 @@ class _EntryPagesBase(Cell):
     soma_name = "EntryPages"
     soma_rejected_to = {
         "login_page": "_login_page_error",
-        "link_page": "_link_page_error",
+        "signup_page": "_signup_page_error",
+        "reset_page": "_reset_page_error",
         "password_page": "_password_page_error",
         "login_page_login_get": "_login_page_error",
         "login_page_login_post": "_login_page_login_form",
-        "link_page_request_link_get": "_link_page_error",
-        "link_page_request_link_post": "_link_page_request_link_form",
+        "signup_page_request_link_get": "_signup_page_error",
+        "signup_page_request_link_post": "_signup_page_request_link_form",
+        "reset_page_request_link_get": "_reset_page_error",
+        "reset_page_request_link_post": "_reset_page_request_link_form",
         "password_page_set_password_get": "_password_page_error",
         "password_page_set_password_post": "_password_page_set_password_form",
     }
     soma_login_page = "/login"
     soma_loops = (
+        "entry_frame",
         "login_page",
-        "link_page",
+        "signup_page",
+        "reset_page",
         "password_page",
         "_login_page_error",
         "_login_page_login_form",
         "login_page_login_get",
         "login_page_login_post",
-        "_link_page_error",
-        "_link_page_request_link_form",
-        "link_page_request_link_get",
-        "link_page_request_link_post",
+        "_signup_page_error",
+        "_signup_page_request_link_form",
+        "signup_page_request_link_get",
+        "signup_page_request_link_post",
+        "_reset_page_error",
+        "_reset_page_request_link_form",
+        "reset_page_request_link_get",
+        "reset_page_request_link_post",
         "_password_page_error",
         "_password_page_set_password_form",
         "password_page_set_password_get",
@@ -44,38 +60,79 @@ class _EntryPagesBase(Cell):
     )
     soma_scale = ScaleSpec(replicas=3, consistency="strong", tolerance=1)
     soma_handler_facts = {
-        "entry_frame": {"inner": True, "changes": False},
+        "entry_frame": {
+            "requests": ("req",),
+            "memory_only": True,
+            "inner": True,
+            "affinity": {"accounts": "req.user"},
+            "runs_as": "caller",
+            "changes": False,
+        },
         "login_page": {
             "responses": ("200 text/html", "500"),
             "requests": ("_req",),
+            "memory_only": True,
+            "affinity": {"accounts": "_req.user"},
+            "runs_as": "caller",
+            "read_plan": (_PLANS.read_plan("EntryPages.login_page"), {}),
+            "straight_line": True,
             "changes": False,
         },
-        "link_page": {
+        "signup_page": {
             "responses": ("200 text/html", "500"),
             "requests": ("_req",),
+            "memory_only": True,
+            "affinity": {"accounts": "_req.user"},
+            "runs_as": "caller",
+            "read_plan": (_PLANS.read_plan("EntryPages.signup_page"), {}),
+            "straight_line": True,
+            "changes": False,
+        },
+        "reset_page": {
+            "responses": ("200 text/html", "500"),
+            "requests": ("_req",),
+            "memory_only": True,
+            "affinity": {"accounts": "_req.user"},
+            "runs_as": "caller",
+            "read_plan": (_PLANS.read_plan("EntryPages.reset_page"), {}),
+            "straight_line": True,
             "changes": False,
         },
         "password_page": {
             "responses": ("200 text/html", "500"),
             "requests": ("_req",),
+            "memory_only": True,
+            "affinity": {"accounts": "_req.user"},
+            "runs_as": "caller",
+            "read_plan": (_PLANS.read_plan("EntryPages.password_page"), {}),
+            "straight_line": True,
             "changes": False,
         },
         "_login_page_error": {
             "responses": ("200 text/html",),
             "requests": ("_req",),
+            "memory_only": True,
             "inner": True,
+            "runs_as": "caller",
             "changes": False,
         },
         "_login_page_login_form": {
             "responses": ("200 text/html", "500"),
             "requests": ("_req",),
+            "memory_only": True,
             "inner": True,
+            "runs_as": "caller",
             "changes": False,
         },
         "login_page_login_get": {
             "responses": ("200 text/html", "500"),
             "requests": ("_req",),
+            "memory_only": True,
+            "affinity": {"accounts": "_req.user"},
+            "runs_as": "caller",
             "sources": {"back": ("query", "back")},
+            "read_plan": (_PLANS.read_plan("EntryPages.login_page_login_get"), {}),
+            "straight_line": True,
             "changes": False,
         },
         "login_page_login_post": {
@@ -83,49 +140,106 @@ class _EntryPagesBase(Cell):
             "inferred": True,
             "responses": ("303", "401"),
             "requests": ("_req",),
-            "affinity": {"accounts": ""},
+            "affinity": {"accounts": "_req.user"},
+            "runs_as": "caller",
             "sources": {"back": ("query", "back"), "_form": ("body", "_form")},
         },
-        "_link_page_error": {
+        "_signup_page_error": {
             "responses": ("200 text/html",),
             "requests": ("_req",),
+            "memory_only": True,
             "inner": True,
+            "runs_as": "caller",
             "changes": False,
         },
-        "_link_page_request_link_form": {
+        "_signup_page_request_link_form": {
             "responses": ("200 text/html", "500"),
             "requests": ("_req",),
+            "memory_only": True,
             "inner": True,
+            "runs_as": "caller",
             "changes": False,
         },
-        "link_page_request_link_get": {
+        "signup_page_request_link_get": {
             "responses": ("200 text/html", "500"),
             "requests": ("_req",),
+            "memory_only": True,
+            "affinity": {"accounts": "_req.user"},
+            "runs_as": "caller",
+            "read_plan": (_PLANS.read_plan("EntryPages.signup_page_request_link_get"), {}),
+            "straight_line": True,
             "changes": False,
         },
-        "link_page_request_link_post": {
+        "signup_page_request_link_post": {
             "returns": "Map",
             "inferred": True,
             "responses": ("303",),
             "requests": ("_req",),
             "memory_only": True,
+            "affinity": {"accounts": "_req.user"},
+            "runs_as": "caller",
+            "sources": {"_form": ("body", "_form")},
+        },
+        "_reset_page_error": {
+            "responses": ("200 text/html",),
+            "requests": ("_req",),
+            "memory_only": True,
+            "inner": True,
+            "runs_as": "caller",
+            "changes": False,
+        },
+        "_reset_page_request_link_form": {
+            "responses": ("200 text/html", "500"),
+            "requests": ("_req",),
+            "memory_only": True,
+            "inner": True,
+            "runs_as": "caller",
+            "changes": False,
+        },
+        "reset_page_request_link_get": {
+            "responses": ("200 text/html", "500"),
+            "requests": ("_req",),
+            "memory_only": True,
+            "affinity": {"accounts": "_req.user"},
+            "runs_as": "caller",
+            "read_plan": (_PLANS.read_plan("EntryPages.reset_page_request_link_get"), {}),
+            "straight_line": True,
+            "changes": False,
+        },
+        "reset_page_request_link_post": {
+            "returns": "Map",
+            "inferred": True,
+            "responses": ("303",),
+            "requests": ("_req",),
+            "memory_only": True,
+            "affinity": {"accounts": "_req.user"},
+            "runs_as": "caller",
             "sources": {"_form": ("body", "_form")},
         },
         "_password_page_error": {
             "responses": ("200 text/html",),
             "requests": ("_req",),
+            "memory_only": True,
             "inner": True,
+            "runs_as": "caller",
             "changes": False,
         },
         "_password_page_set_password_form": {
             "responses": ("200 text/html", "500"),
             "requests": ("_req",),
+            "memory_only": True,
             "inner": True,
+            "runs_as": "caller",
             "changes": False,
         },
         "password_page_set_password_get": {
             "responses": ("200 text/html", "500"),
             "requests": ("_req",),
+            "memory_only": True,
+            "affinity": {"accounts": "_req.user"},
+            "runs_as": "caller",
+            "read_plan": (_PLANS.read_plan("EntryPages.password_page_set_password_get"), {}),
+            "straight_line": True,
             "changes": False,
         },
         "password_page_set_password_post": {
@@ -134,6 +248,7 @@ class _EntryPagesBase(Cell):
             "responses": ("303", "400", "401", "422"),
             "requests": ("_req",),
             "rolls_back_on_error": True,
+            "runs_as": "caller",
             "sources": {"_form": ("body", "_form")},
         },
     }
@@ -142,9 +257,9 @@ class _EntryPagesBase(Cell):
     @handler(
         "login_page", "_req: Request", 'back: String = "/"', http_route="GET /login", page="get"
     )
-    def login_page(self: EntryPages, _req: Value, back: str = "/") -> Value:
+    async def login_page(self: EntryPages, _req: Value, back: str = "/") -> Value:
         """on login_page(_req: Request, back: String = "/") — pages.cell"""
-        _view = self.app.Ui.view(_req, self.entry_frame())
+        _view = self.app.Ui.view(_req, await self.entry_frame(_req))
         _title: str = "Login page"
         _parts: list[Value] = []
         _title = "Log in with your old address" if ops.eq(back, "/email") else "Log in"
@@ -165,8 +280,9 @@ class _EntryPagesBase(Cell):
                 None,
             )
         ]
+        _parts = _parts + [self.app.Ui.link(std.translate("Sign up", _view), "/signup")]
         _parts = _parts + [
-            self.app.Ui.link(std.translate("Sign up, or reset your password", _view), "/link")
+            self.app.Ui.link(std.translate("Forgot your password?", _view), "/reset")
         ]
         return std.without_notice(
             self.app.Ui.page(
@@ -183,13 +299,17 @@ class _EntryPagesBase(Cell):
             ops.entry(_req, "cookies"),
         )
 
-    @handler("link_page", "_req: Request", http_route="GET /link", page="get")
-    def link_page(self: EntryPages, _req: Value) -> Value:
-        """on link_page(_req: Request) — pages.cell"""
-        _view = self.app.Ui.view(_req, self.entry_frame())
-        _title: str = "Link page"
+    @handler("signup_page", "_req: Request", http_route="GET /signup", page="get")
+    async def signup_page(self: EntryPages, _req: Value) -> Value:
+        """on signup_page(_req: Request) — pages.cell"""
+        _view = self.app.Ui.view(_req, await self.entry_frame(_req))
+        _title: str = "Signup page"
         _parts: list[Value] = []
-        _title = "Sign up, or reset your password"
+        view = _view
+        _title = "Create your account"
+        _parts = _parts + [
+            self.app.Ui.text(view, "We mail you a link, with which you choose your password.")
+        ]
         _request_link_form: Value = std.typed_new_form(
             None, "FormOfRequestLinkInput", _view["zone"]
         )
@@ -200,11 +320,11 @@ class _EntryPagesBase(Cell):
                 std.hidden_fields(_request_link_form),
                 ops.typed([self.app.Ui.control(_view, _request_link_form["fields"]["email"])]),
                 "Send me a link",
-                "/link/-/request_link",
+                "/signup/-/request_link",
                 None,
             )
         ]
-        _parts = _parts + [self.app.Ui.link(std.translate("Log in", _view), "/login")]
+        _parts = _parts + [self.app.Ui.link(std.translate("I have an account", _view), "/login")]
         return std.without_notice(
             self.app.Ui.page(
                 _view,
@@ -212,7 +332,61 @@ class _EntryPagesBase(Cell):
                 ops.typed(
                     [
                         (
-                            self.app.Ui.notice(_view, "A link is on its way to you.")
+                            self.app.Ui.notice(
+                                _view, "A link is on its way to you. It works for 30 minutes."
+                            )
+                            if ops.eq(_view["done"], "request_link")
+                            else None
+                        )
+                    ]
+                    + [
+                        self.app.Ui.notice(_view, std.to_string(_notice))
+                        for _notice in preempt.paced(std.notices_in(ops.entry(_req, "cookies")))
+                    ]
+                    + _parts
+                ),
+            ),
+            ops.entry(_req, "cookies"),
+        )
+
+    @handler("reset_page", "_req: Request", http_route="GET /reset", page="get")
+    async def reset_page(self: EntryPages, _req: Value) -> Value:
+        """on reset_page(_req: Request) — pages.cell"""
+        _view = self.app.Ui.view(_req, await self.entry_frame(_req))
+        _title: str = "Reset page"
+        _parts: list[Value] = []
+        view = _view
+        _title = "Reset your password"
+        _parts = _parts + [
+            self.app.Ui.text(
+                view, "We mail you a link. If the address has no account, the link creates one."
+            )
+        ]
+        _request_link_form: Value = std.typed_new_form(
+            None, "FormOfRequestLinkInput2", _view["zone"]
+        )
+        _parts = _parts + [
+            self.app.Ui.form(
+                _view,
+                _request_link_form["errors"],
+                std.hidden_fields(_request_link_form),
+                ops.typed([self.app.Ui.control(_view, _request_link_form["fields"]["email"])]),
+                "Send me a link",
+                "/reset/-/request_link",
+                None,
+            )
+        ]
+        _parts = _parts + [self.app.Ui.link(std.translate("Back to the login", _view), "/login")]
+        return std.without_notice(
+            self.app.Ui.page(
+                _view,
+                _title,
+                ops.typed(
+                    [
+                        (
+                            self.app.Ui.notice(
+                                _view, "A link is on its way to you. It works for 30 minutes."
+                            )
                             if ops.eq(_view["done"], "request_link")
                             else None
                         )
@@ -228,9 +402,9 @@ class _EntryPagesBase(Cell):
         )
 
     @handler("password_page", "_req: Request", http_route="GET /password", page="get")
-    def password_page(self: EntryPages, _req: Value) -> Value:
+    async def password_page(self: EntryPages, _req: Value) -> Value:
         """on password_page(_req: Request) — pages.cell"""
-        _view = self.app.Ui.view(_req, self.entry_frame())
+        _view = self.app.Ui.view(_req, await self.entry_frame(_req))
         _title: str = "Password page"
         _parts: list[Value] = []
         _title = "Choose your password"
@@ -257,7 +431,7 @@ class _EntryPagesBase(Cell):
                 ops.typed(["email", "token"]),
             )
         ]
-        _parts = _parts + [self.app.Ui.link(std.translate("Get a new link", _view), "/link")]
+        _parts = _parts + [self.app.Ui.link(std.translate("Get a new link", _view), "/reset")]
         return std.without_notice(
             self.app.Ui.page(
                 _view,
@@ -274,10 +448,10 @@ class _EntryPagesBase(Cell):
         )
 
     @handler("_login_page_error", "_req: Request", "error: Map")
-    def _login_page_error(self: EntryPages, _req: Value, error: dict[str, Value]) -> Value:
+    async def _login_page_error(self: EntryPages, _req: Value, error: dict[str, Value]) -> Value:
         """on _login_page_error(_req: Request, error: Map) — pages.cell"""
         try:
-            _entry_frame_outcome = ops.succeeded(self.entry_frame())
+            _entry_frame_outcome = ops.succeeded(await self.entry_frame(_req))
         except FAILURES as _error:
             _entry_frame_outcome = self.soma_caught(_error)
         _view = self.app.Ui.view(
@@ -295,11 +469,11 @@ class _EntryPagesBase(Cell):
         return self.app.Ui.error_page(_view, error, "/login")
 
     @handler("_login_page_login_form", "_req: Request", "back: String", "_form: FormOfLoginInput?")
-    def _login_page_login_form(
+    async def _login_page_login_form(
         self: EntryPages, _req: Value, back: str, _form: FormOfLoginInput | None = None
     ) -> Value:
         """on _login_page_login_form(_req: Request, back: String, _form: FormOfLoginInput?) — pages.cell"""
-        _view = self.app.Ui.view(_req, self.entry_frame())
+        _view = self.app.Ui.view(_req, await self.entry_frame(_req))
         _filled: Value = (
             _form
             if _form is not None
@@ -324,9 +498,8 @@ class _EntryPagesBase(Cell):
                         self.app.Ui.address("/login/-/login", ops.typed({"back": back})),
                         None,
                     ),
-                    self.app.Ui.link(
-                        std.translate("Sign up, or reset your password", _view), "/link"
-                    ),
+                    self.app.Ui.link(std.translate("Sign up", _view), "/signup"),
+                    self.app.Ui.link(std.translate("Forgot your password?", _view), "/reset"),
                 ]
             ),
         )
@@ -338,9 +511,9 @@ class _EntryPagesBase(Cell):
         http_route="GET /login/-/login",
         page="get",
     )
-    def login_page_login_get(self: EntryPages, _req: Value, back: str = "/") -> Value:
+    async def login_page_login_get(self: EntryPages, _req: Value, back: str = "/") -> Value:
         """on login_page_login_get(_req: Request, back: String = "/") — pages.cell"""
-        return self._login_page_login_form(_req, back, None)
+        return await self._login_page_login_form(_req, back, None)
 
     @handler(
         "login_page_login_post",
@@ -360,7 +533,7 @@ class _EntryPagesBase(Cell):
         self: EntryPages, _req: Value, back: str, _form: FormOfLoginInput
     ) -> Value:
         """on login_page_login_post(_req: Request, back: String = "/", _form: FormOfLoginInput) — pages.cell"""
-        _view = self.app.Ui.view(_req, self.entry_frame())
+        _view = self.app.Ui.view(_req, await self.entry_frame(_req))
         _entered = self.soma_valid(
             self.soma_binding(std.typed_bind_form("FormOfLoginInput", _form, None, _view))
         )
@@ -377,11 +550,11 @@ class _EntryPagesBase(Cell):
         )
         return std.redirect_after(result, std.redirect(back, "/login", 303))
 
-    @handler("_link_page_error", "_req: Request", "error: Map")
-    def _link_page_error(self: EntryPages, _req: Value, error: dict[str, Value]) -> Value:
-        """on _link_page_error(_req: Request, error: Map) — pages.cell"""
+    @handler("_signup_page_error", "_req: Request", "error: Map")
+    async def _signup_page_error(self: EntryPages, _req: Value, error: dict[str, Value]) -> Value:
+        """on _signup_page_error(_req: Request, error: Map) — pages.cell"""
         try:
-            _entry_frame_outcome = ops.succeeded(self.entry_frame())
+            _entry_frame_outcome = ops.succeeded(await self.entry_frame(_req))
         except FAILURES as _error:
             _entry_frame_outcome = self.soma_caught(_error)
         _view = self.app.Ui.view(
@@ -396,14 +569,14 @@ class _EntryPagesBase(Cell):
                 "parameter 'frame' of 'view'",
             ),
         )
-        return self.app.Ui.error_page(_view, error, "/link")
+        return self.app.Ui.error_page(_view, error, "/signup")
 
-    @handler("_link_page_request_link_form", "_req: Request", "_form: FormOfRequestLinkInput?")
-    def _link_page_request_link_form(
+    @handler("_signup_page_request_link_form", "_req: Request", "_form: FormOfRequestLinkInput?")
+    async def _signup_page_request_link_form(
         self: EntryPages, _req: Value, _form: FormOfRequestLinkInput | None = None
     ) -> Value:
-        """on _link_page_request_link_form(_req: Request, _form: FormOfRequestLinkInput?) — pages.cell"""
-        _view = self.app.Ui.view(_req, self.entry_frame())
+        """on _signup_page_request_link_form(_req: Request, _form: FormOfRequestLinkInput?) — pages.cell"""
+        _view = self.app.Ui.view(_req, await self.entry_frame(_req))
         _filled: Value = (
             _form
             if _form is not None
@@ -411,7 +584,7 @@ class _EntryPagesBase(Cell):
         )
         return self.app.Ui.page(
             _view,
-            "Sign up, or reset your password",
+            "Create your account",
             ops.typed(
                 [
                     self.app.Ui.form(
@@ -420,29 +593,29 @@ class _EntryPagesBase(Cell):
                         std.hidden_fields(_filled),
                         ops.typed([self.app.Ui.control(_view, _filled["fields"]["email"])]),
                         "Send me a link",
-                        "/link/-/request_link",
+                        "/signup/-/request_link",
                         None,
                     ),
-                    self.app.Ui.link(std.translate("Log in", _view), "/login"),
+                    self.app.Ui.link(std.translate("I have an account", _view), "/login"),
                 ]
             ),
         )
 
     @handler(
-        "link_page_request_link_get",
+        "signup_page_request_link_get",
         "_req: Request",
-        http_route="GET /link/-/request_link",
+        http_route="GET /signup/-/request_link",
         page="get",
     )
-    def link_page_request_link_get(self: EntryPages, _req: Value) -> Value:
-        """on link_page_request_link_get(_req: Request) — pages.cell"""
-        return self._link_page_request_link_form(_req, None)
+    async def signup_page_request_link_get(self: EntryPages, _req: Value) -> Value:
+        """on signup_page_request_link_get(_req: Request) — pages.cell"""
+        return await self._signup_page_request_link_form(_req, None)
 
     @handler(
-        "link_page_request_link_post",
+        "signup_page_request_link_post",
         "_req: Request",
         "_form: FormOfRequestLinkInput",
-        http_route="POST /link/-/request_link",
+        http_route="POST /signup/-/request_link",
         form=True,
         page="post",
         rate_limits=(
@@ -457,28 +630,127 @@ class _EntryPagesBase(Cell):
             ),
         ),
     )
-    async def link_page_request_link_post(
+    async def signup_page_request_link_post(
         self: EntryPages, _req: Value, _form: FormOfRequestLinkInput
     ) -> Value:
-        """on link_page_request_link_post(_req: Request, _form: FormOfRequestLinkInput) — pages.cell"""
-        _view = self.app.Ui.view(_req, self.entry_frame())
+        """on signup_page_request_link_post(_req: Request, _form: FormOfRequestLinkInput) — pages.cell"""
+        _view = self.app.Ui.view(_req, await self.entry_frame(_req))
         _entered = self.soma_valid(
             self.soma_binding(std.typed_bind_form("FormOfRequestLinkInput", _form, None, _view))
         )
         result = await self.app.Accounts.request_link(
+            _req,
             self.app.codecs.typed(
                 _entered["email"],
                 "String [email, max_length(254)]",
                 "parameter 'email' of 'request_link'",
-            )
+            ),
         )
-        return std.redirect_after(result, self.app.Ui.back(_req, "/link", "", "request_link"))
+        return std.redirect_after(result, self.app.Ui.back(_req, "/signup", "", "request_link"))
+
+    @handler("_reset_page_error", "_req: Request", "error: Map")
+    async def _reset_page_error(self: EntryPages, _req: Value, error: dict[str, Value]) -> Value:
+        """on _reset_page_error(_req: Request, error: Map) — pages.cell"""
+        try:
+            _entry_frame_outcome = ops.succeeded(await self.entry_frame(_req))
+        except FAILURES as _error:
+            _entry_frame_outcome = self.soma_caught(_error)
+        _view = self.app.Ui.view(
+            _req,
+            self.app.codecs.typed(
+                (
+                    _entry_frame_outcome_value
+                    if (_entry_frame_outcome_value := _entry_frame_outcome.get("value")) is not None
+                    else {}
+                ),
+                "Frame",
+                "parameter 'frame' of 'view'",
+            ),
+        )
+        return self.app.Ui.error_page(_view, error, "/reset")
+
+    @handler("_reset_page_request_link_form", "_req: Request", "_form: FormOfRequestLinkInput2?")
+    async def _reset_page_request_link_form(
+        self: EntryPages, _req: Value, _form: FormOfRequestLinkInput2 | None = None
+    ) -> Value:
+        """on _reset_page_request_link_form(_req: Request, _form: FormOfRequestLinkInput2?) — pages.cell"""
+        _view = self.app.Ui.view(_req, await self.entry_frame(_req))
+        _filled: Value = (
+            _form
+            if _form is not None
+            else std.typed_new_form(None, "FormOfRequestLinkInput2", _view["zone"])
+        )
+        return self.app.Ui.page(
+            _view,
+            "Reset your password",
+            ops.typed(
+                [
+                    self.app.Ui.form(
+                        _view,
+                        _filled["errors"],
+                        std.hidden_fields(_filled),
+                        ops.typed([self.app.Ui.control(_view, _filled["fields"]["email"])]),
+                        "Send me a link",
+                        "/reset/-/request_link",
+                        None,
+                    ),
+                    self.app.Ui.link(std.translate("Back to the login", _view), "/login"),
+                ]
+            ),
+        )
+
+    @handler(
+        "reset_page_request_link_get",
+        "_req: Request",
+        http_route="GET /reset/-/request_link",
+        page="get",
+    )
+    async def reset_page_request_link_get(self: EntryPages, _req: Value) -> Value:
+        """on reset_page_request_link_get(_req: Request) — pages.cell"""
+        return await self._reset_page_request_link_form(_req, None)
+
+    @handler(
+        "reset_page_request_link_post",
+        "_req: Request",
+        "_form: FormOfRequestLinkInput2",
+        http_route="POST /reset/-/request_link",
+        form=True,
+        page="post",
+        rate_limits=(
+            ("Accounts.request_link", 30, 3600000, "ip", False, ()),
+            (
+                "Accounts.request_link",
+                5,
+                3600000,
+                "email",
+                False,
+                (("email", "_form.value.email"),),
+            ),
+        ),
+    )
+    async def reset_page_request_link_post(
+        self: EntryPages, _req: Value, _form: FormOfRequestLinkInput2
+    ) -> Value:
+        """on reset_page_request_link_post(_req: Request, _form: FormOfRequestLinkInput2) — pages.cell"""
+        _view = self.app.Ui.view(_req, await self.entry_frame(_req))
+        _entered = self.soma_valid(
+            self.soma_binding(std.typed_bind_form("FormOfRequestLinkInput2", _form, None, _view))
+        )
+        result = await self.app.Accounts.request_link(
+            _req,
+            self.app.codecs.typed(
+                _entered["email"],
+                "String [email, max_length(254)]",
+                "parameter 'email' of 'request_link'",
+            ),
+        )
+        return std.redirect_after(result, self.app.Ui.back(_req, "/reset", "", "request_link"))
 
     @handler("_password_page_error", "_req: Request", "error: Map")
-    def _password_page_error(self: EntryPages, _req: Value, error: dict[str, Value]) -> Value:
+    async def _password_page_error(self: EntryPages, _req: Value, error: dict[str, Value]) -> Value:
         """on _password_page_error(_req: Request, error: Map) — pages.cell"""
         try:
-            _entry_frame_outcome = ops.succeeded(self.entry_frame())
+            _entry_frame_outcome = ops.succeeded(await self.entry_frame(_req))
         except FAILURES as _error:
             _entry_frame_outcome = self.soma_caught(_error)
         _view = self.app.Ui.view(
@@ -496,11 +768,11 @@ class _EntryPagesBase(Cell):
         return self.app.Ui.error_page(_view, error, "/password")
 
     @handler("_password_page_set_password_form", "_req: Request", "_form: FormOfSetPasswordInput?")
-    def _password_page_set_password_form(
+    async def _password_page_set_password_form(
         self: EntryPages, _req: Value, _form: FormOfSetPasswordInput | None = None
     ) -> Value:
         """on _password_page_set_password_form(_req: Request, _form: FormOfSetPasswordInput?) — pages.cell"""
-        _view = self.app.Ui.view(_req, self.entry_frame())
+        _view = self.app.Ui.view(_req, await self.entry_frame(_req))
         _filled: Value = (
             _form
             if _form is not None
@@ -528,7 +800,7 @@ class _EntryPagesBase(Cell):
                         False,
                         ops.typed(["email", "token"]),
                     ),
-                    self.app.Ui.link(std.translate("Get a new link", _view), "/link"),
+                    self.app.Ui.link(std.translate("Get a new link", _view), "/reset"),
                 ]
             ),
         )
@@ -539,9 +811,9 @@ class _EntryPagesBase(Cell):
         http_route="GET /password/-/set_password",
         page="get",
     )
-    def password_page_set_password_get(self: EntryPages, _req: Value) -> Value:
+    async def password_page_set_password_get(self: EntryPages, _req: Value) -> Value:
         """on password_page_set_password_get(_req: Request) — pages.cell"""
-        return self._password_page_set_password_form(_req, None)
+        return await self._password_page_set_password_form(_req, None)
 
     @handler(
         "password_page_set_password_post",
@@ -556,7 +828,7 @@ class _EntryPagesBase(Cell):
         self: EntryPages, _req: Value, _form: FormOfSetPasswordInput
     ) -> Value:
         """on password_page_set_password_post(_req: Request, _form: FormOfSetPasswordInput) — pages.cell"""
-        _view = self.app.Ui.view(_req, self.entry_frame())
+        _view = self.app.Ui.view(_req, await self.entry_frame(_req))
         _entered = self.soma_valid(
             self.soma_binding(std.typed_bind_form("FormOfSetPasswordInput", _form, None, _view))
         )
@@ -575,3 +847,483 @@ class _EntryPagesBase(Cell):
             ),
         )
         return std.redirect_after(result, std.redirect("/", "/password", 303))
+
+    def soma_straight_entry_frame(self: EntryPages, soma_rows: std.Snapshot, req: Value) -> Value:
+        return self.app.codecs.typed(
+            std.merge(
+                {"name": "Notebook"},
+                std.with_entries(self.app.Accounts.soma_straight_locale_of(soma_rows, req)),
+            ),
+            "Frame",
+            "result of 'entry_frame'",
+        )
+
+    def soma_straight_login_page(
+        self: EntryPages, soma_rows: std.Snapshot, _req: Value, back: Value = "/"
+    ) -> Value:
+        _view = self.app.Ui.view(_req, self.soma_straight_entry_frame(soma_rows, _req))
+        _title: str = "Login page"
+        _parts: list[Value] = []
+        _title = "Log in with your old address" if ops.eq(back, "/email") else "Log in"
+        _login_form: Value = std.typed_new_form(None, "FormOfLoginInput", _view["zone"])
+        _parts = _parts + [
+            self.app.Ui.form(
+                _view,
+                _login_form["errors"],
+                std.hidden_fields(_login_form),
+                ops.typed(
+                    [
+                        self.app.Ui.control(_view, _login_form["fields"]["email"]),
+                        self.app.Ui.control(_view, _login_form["fields"]["password"]),
+                    ]
+                ),
+                "Log in",
+                self.app.Ui.address("/login/-/login", ops.typed({"back": back})),
+                None,
+            )
+        ]
+        _parts = _parts + [self.app.Ui.link(std.translate("Sign up", _view), "/signup")]
+        _parts = _parts + [
+            self.app.Ui.link(std.translate("Forgot your password?", _view), "/reset")
+        ]
+        return std.without_notice(
+            self.app.Ui.page(
+                _view,
+                _title,
+                ops.typed(
+                    [
+                        self.app.Ui.notice(_view, std.to_string(_notice))
+                        for _notice in preempt.paced(std.notices_in(ops.entry(_req, "cookies")))
+                    ]
+                    + _parts
+                ),
+            ),
+            ops.entry(_req, "cookies"),
+        )
+
+    def soma_straight_signup_page(self: EntryPages, soma_rows: std.Snapshot, _req: Value) -> Value:
+        _view = self.app.Ui.view(_req, self.soma_straight_entry_frame(soma_rows, _req))
+        _title: str = "Signup page"
+        _parts: list[Value] = []
+        view = _view
+        _title = "Create your account"
+        _parts = _parts + [
+            self.app.Ui.text(view, "We mail you a link, with which you choose your password.")
+        ]
+        _request_link_form: Value = std.typed_new_form(
+            None, "FormOfRequestLinkInput", _view["zone"]
+        )
+        _parts = _parts + [
+            self.app.Ui.form(
+                _view,
+                _request_link_form["errors"],
+                std.hidden_fields(_request_link_form),
+                ops.typed([self.app.Ui.control(_view, _request_link_form["fields"]["email"])]),
+                "Send me a link",
+                "/signup/-/request_link",
+                None,
+            )
+        ]
+        _parts = _parts + [self.app.Ui.link(std.translate("I have an account", _view), "/login")]
+        return std.without_notice(
+            self.app.Ui.page(
+                _view,
+                _title,
+                ops.typed(
+                    [
+                        (
+                            self.app.Ui.notice(
+                                _view, "A link is on its way to you. It works for 30 minutes."
+                            )
+                            if ops.eq(_view["done"], "request_link")
+                            else None
+                        )
+                    ]
+                    + [
+                        self.app.Ui.notice(_view, std.to_string(_notice))
+                        for _notice in preempt.paced(std.notices_in(ops.entry(_req, "cookies")))
+                    ]
+                    + _parts
+                ),
+            ),
+            ops.entry(_req, "cookies"),
+        )
+
+    def soma_straight_reset_page(self: EntryPages, soma_rows: std.Snapshot, _req: Value) -> Value:
+        _view = self.app.Ui.view(_req, self.soma_straight_entry_frame(soma_rows, _req))
+        _title: str = "Reset page"
+        _parts: list[Value] = []
+        view = _view
+        _title = "Reset your password"
+        _parts = _parts + [
+            self.app.Ui.text(
+                view, "We mail you a link. If the address has no account, the link creates one."
+            )
+        ]
+        _request_link_form: Value = std.typed_new_form(
+            None, "FormOfRequestLinkInput2", _view["zone"]
+        )
+        _parts = _parts + [
+            self.app.Ui.form(
+                _view,
+                _request_link_form["errors"],
+                std.hidden_fields(_request_link_form),
+                ops.typed([self.app.Ui.control(_view, _request_link_form["fields"]["email"])]),
+                "Send me a link",
+                "/reset/-/request_link",
+                None,
+            )
+        ]
+        _parts = _parts + [self.app.Ui.link(std.translate("Back to the login", _view), "/login")]
+        return std.without_notice(
+            self.app.Ui.page(
+                _view,
+                _title,
+                ops.typed(
+                    [
+                        (
+                            self.app.Ui.notice(
+                                _view, "A link is on its way to you. It works for 30 minutes."
+                            )
+                            if ops.eq(_view["done"], "request_link")
+                            else None
+                        )
+                    ]
+                    + [
+                        self.app.Ui.notice(_view, std.to_string(_notice))
+                        for _notice in preempt.paced(std.notices_in(ops.entry(_req, "cookies")))
+                    ]
+                    + _parts
+                ),
+            ),
+            ops.entry(_req, "cookies"),
+        )
+
+    def soma_straight_password_page(
+        self: EntryPages, soma_rows: std.Snapshot, _req: Value
+    ) -> Value:
+        _view = self.app.Ui.view(_req, self.soma_straight_entry_frame(soma_rows, _req))
+        _title: str = "Password page"
+        _parts: list[Value] = []
+        _title = "Choose your password"
+        _parts = _parts + [self.app.Ui.fragment_check("/api/password-links/check")]
+        _set_password_form: Value = std.typed_new_form(
+            None, "FormOfSetPasswordInput", _view["zone"]
+        )
+        _parts = _parts + [
+            self.app.Ui.form(
+                _view,
+                _set_password_form["errors"],
+                std.hidden_fields(_set_password_form),
+                ops.typed(
+                    [
+                        self.app.Ui.control(_view, _set_password_form["fields"]["email"]),
+                        self.app.Ui.control(_view, _set_password_form["fields"]["token"]),
+                        self.app.Ui.control(_view, _set_password_form["fields"]["password"]),
+                    ]
+                ),
+                "Save",
+                "/password/-/set_password",
+                None,
+                False,
+                ops.typed(["email", "token"]),
+            )
+        ]
+        _parts = _parts + [self.app.Ui.link(std.translate("Get a new link", _view), "/reset")]
+        return std.without_notice(
+            self.app.Ui.page(
+                _view,
+                _title,
+                ops.typed(
+                    [
+                        self.app.Ui.notice(_view, std.to_string(_notice))
+                        for _notice in preempt.paced(std.notices_in(ops.entry(_req, "cookies")))
+                    ]
+                    + _parts
+                ),
+            ),
+            ops.entry(_req, "cookies"),
+        )
+
+    def soma_straight__login_page_login_form(
+        self: EntryPages, soma_rows: std.Snapshot, _req: Value, back: Value, _form: Value = None
+    ) -> Value:
+        _view = self.app.Ui.view(_req, self.soma_straight_entry_frame(soma_rows, _req))
+        _filled: Value = (
+            _form
+            if _form is not None
+            else std.typed_new_form(None, "FormOfLoginInput", _view["zone"])
+        )
+        return self.app.Ui.page(
+            _view,
+            "Log in with your old address" if ops.eq(back, "/email") else "Log in",
+            ops.typed(
+                [
+                    self.app.Ui.form(
+                        _view,
+                        _filled["errors"],
+                        std.hidden_fields(_filled),
+                        ops.typed(
+                            [
+                                self.app.Ui.control(_view, _filled["fields"]["email"]),
+                                self.app.Ui.control(_view, _filled["fields"]["password"]),
+                            ]
+                        ),
+                        "Log in",
+                        self.app.Ui.address("/login/-/login", ops.typed({"back": back})),
+                        None,
+                    ),
+                    self.app.Ui.link(std.translate("Sign up", _view), "/signup"),
+                    self.app.Ui.link(std.translate("Forgot your password?", _view), "/reset"),
+                ]
+            ),
+        )
+
+    def soma_straight_login_page_login_get(
+        self: EntryPages, soma_rows: std.Snapshot, _req: Value, back: Value = "/"
+    ) -> Value:
+        return self.soma_straight__login_page_login_form(soma_rows, _req, back, None)
+
+    def soma_straight__signup_page_request_link_form(
+        self: EntryPages, soma_rows: std.Snapshot, _req: Value, _form: Value = None
+    ) -> Value:
+        _view = self.app.Ui.view(_req, self.soma_straight_entry_frame(soma_rows, _req))
+        _filled: Value = (
+            _form
+            if _form is not None
+            else std.typed_new_form(None, "FormOfRequestLinkInput", _view["zone"])
+        )
+        return self.app.Ui.page(
+            _view,
+            "Create your account",
+            ops.typed(
+                [
+                    self.app.Ui.form(
+                        _view,
+                        _filled["errors"],
+                        std.hidden_fields(_filled),
+                        ops.typed([self.app.Ui.control(_view, _filled["fields"]["email"])]),
+                        "Send me a link",
+                        "/signup/-/request_link",
+                        None,
+                    ),
+                    self.app.Ui.link(std.translate("I have an account", _view), "/login"),
+                ]
+            ),
+        )
+
+    def soma_straight_signup_page_request_link_get(
+        self: EntryPages, soma_rows: std.Snapshot, _req: Value
+    ) -> Value:
+        return self.soma_straight__signup_page_request_link_form(soma_rows, _req, None)
+
+    def soma_straight__reset_page_request_link_form(
+        self: EntryPages, soma_rows: std.Snapshot, _req: Value, _form: Value = None
+    ) -> Value:
+        _view = self.app.Ui.view(_req, self.soma_straight_entry_frame(soma_rows, _req))
+        _filled: Value = (
+            _form
+            if _form is not None
+            else std.typed_new_form(None, "FormOfRequestLinkInput2", _view["zone"])
+        )
+        return self.app.Ui.page(
+            _view,
+            "Reset your password",
+            ops.typed(
+                [
+                    self.app.Ui.form(
+                        _view,
+                        _filled["errors"],
+                        std.hidden_fields(_filled),
+                        ops.typed([self.app.Ui.control(_view, _filled["fields"]["email"])]),
+                        "Send me a link",
+                        "/reset/-/request_link",
+                        None,
+                    ),
+                    self.app.Ui.link(std.translate("Back to the login", _view), "/login"),
+                ]
+            ),
+        )
+
+    def soma_straight_reset_page_request_link_get(
+        self: EntryPages, soma_rows: std.Snapshot, _req: Value
+    ) -> Value:
+        return self.soma_straight__reset_page_request_link_form(soma_rows, _req, None)
+
+    def soma_straight__password_page_set_password_form(
+        self: EntryPages, soma_rows: std.Snapshot, _req: Value, _form: Value = None
+    ) -> Value:
+        _view = self.app.Ui.view(_req, self.soma_straight_entry_frame(soma_rows, _req))
+        _filled: Value = (
+            _form
+            if _form is not None
+            else std.typed_new_form(None, "FormOfSetPasswordInput", _view["zone"])
+        )
+        return self.app.Ui.page(
+            _view,
+            "Choose your password",
+            ops.typed(
+                [
+                    self.app.Ui.form(
+                        _view,
+                        _filled["errors"],
+                        std.hidden_fields(_filled),
+                        ops.typed(
+                            [
+                                self.app.Ui.control(_view, _filled["fields"]["email"]),
+                                self.app.Ui.control(_view, _filled["fields"]["token"]),
+                                self.app.Ui.control(_view, _filled["fields"]["password"]),
+                            ]
+                        ),
+                        "Save",
+                        "/password/-/set_password",
+                        None,
+                        False,
+                        ops.typed(["email", "token"]),
+                    ),
+                    self.app.Ui.link(std.translate("Get a new link", _view), "/reset"),
+                ]
+            ),
+        )
+
+    def soma_straight_password_page_set_password_get(
+        self: EntryPages, soma_rows: std.Snapshot, _req: Value
+    ) -> Value:
+        return self.soma_straight__password_page_set_password_form(soma_rows, _req, None)
+
+    def soma_keys_entry_frame(
+        self: EntryPages, soma_keys: read_ahead.KeyCollector, req: Value = None
+    ) -> None:
+        soma_keys.call(self.app.Accounts.soma_keys_locale_of, req)
+
+    def soma_keys_login_page(
+        self: EntryPages, soma_keys: read_ahead.KeyCollector, _req: Value = None, back: Value = None
+    ) -> None:
+        soma_keys.call(self.soma_keys_entry_frame, _req)
+
+    def soma_keys_signup_page(
+        self: EntryPages, soma_keys: read_ahead.KeyCollector, _req: Value = None
+    ) -> None:
+        soma_keys.call(self.soma_keys_entry_frame, _req)
+
+    def soma_keys_reset_page(
+        self: EntryPages, soma_keys: read_ahead.KeyCollector, _req: Value = None
+    ) -> None:
+        soma_keys.call(self.soma_keys_entry_frame, _req)
+
+    def soma_keys_password_page(
+        self: EntryPages, soma_keys: read_ahead.KeyCollector, _req: Value = None
+    ) -> None:
+        soma_keys.call(self.soma_keys_entry_frame, _req)
+
+    def soma_keys__login_page_error(
+        self: EntryPages,
+        soma_keys: read_ahead.KeyCollector,
+        _req: Value = None,
+        error: Value = None,
+    ) -> None:
+        soma_keys.call(self.soma_keys_entry_frame, _req)
+
+    def soma_keys__login_page_login_form(
+        self: EntryPages,
+        soma_keys: read_ahead.KeyCollector,
+        _req: Value = None,
+        back: Value = None,
+        _form: Value = None,
+    ) -> None:
+        soma_keys.call(self.soma_keys_entry_frame, _req)
+
+    def soma_keys_login_page_login_get(
+        self: EntryPages, soma_keys: read_ahead.KeyCollector, _req: Value = None, back: Value = None
+    ) -> None:
+        soma_keys.call(self.soma_keys__login_page_login_form, _req, None, None)
+
+    def soma_keys_login_page_login_post(
+        self: EntryPages,
+        soma_keys: read_ahead.KeyCollector,
+        _req: Value = None,
+        back: Value = None,
+        _form: Value = None,
+    ) -> None:
+        soma_keys.call(self.soma_keys_entry_frame, _req)
+
+    def soma_keys__signup_page_error(
+        self: EntryPages,
+        soma_keys: read_ahead.KeyCollector,
+        _req: Value = None,
+        error: Value = None,
+    ) -> None:
+        soma_keys.call(self.soma_keys_entry_frame, _req)
+
+    def soma_keys__signup_page_request_link_form(
+        self: EntryPages,
+        soma_keys: read_ahead.KeyCollector,
+        _req: Value = None,
+        _form: Value = None,
+    ) -> None:
+        soma_keys.call(self.soma_keys_entry_frame, _req)
+
+    def soma_keys_signup_page_request_link_get(
+        self: EntryPages, soma_keys: read_ahead.KeyCollector, _req: Value = None
+    ) -> None:
+        soma_keys.call(self.soma_keys__signup_page_request_link_form, _req, None)
+
+    def soma_keys_signup_page_request_link_post(
+        self: EntryPages,
+        soma_keys: read_ahead.KeyCollector,
+        _req: Value = None,
+        _form: Value = None,
+    ) -> None:
+        soma_keys.call(self.soma_keys_entry_frame, _req)
+        soma_keys.call(self.app.Accounts.soma_keys_request_link, _req, None)
+
+    def soma_keys__reset_page_error(
+        self: EntryPages,
+        soma_keys: read_ahead.KeyCollector,
+        _req: Value = None,
+        error: Value = None,
+    ) -> None:
+        soma_keys.call(self.soma_keys_entry_frame, _req)
+
+    def soma_keys__reset_page_request_link_form(
+        self: EntryPages,
+        soma_keys: read_ahead.KeyCollector,
+        _req: Value = None,
+        _form: Value = None,
+    ) -> None:
+        soma_keys.call(self.soma_keys_entry_frame, _req)
+
+    def soma_keys_reset_page_request_link_get(
+        self: EntryPages, soma_keys: read_ahead.KeyCollector, _req: Value = None
+    ) -> None:
+        soma_keys.call(self.soma_keys__reset_page_request_link_form, _req, None)
+
+    def soma_keys_reset_page_request_link_post(
+        self: EntryPages,
+        soma_keys: read_ahead.KeyCollector,
+        _req: Value = None,
+        _form: Value = None,
+    ) -> None:
+        soma_keys.call(self.soma_keys_entry_frame, _req)
+        soma_keys.call(self.app.Accounts.soma_keys_request_link, _req, None)
+
+    def soma_keys__password_page_error(
+        self: EntryPages,
+        soma_keys: read_ahead.KeyCollector,
+        _req: Value = None,
+        error: Value = None,
+    ) -> None:
+        soma_keys.call(self.soma_keys_entry_frame, _req)
+
+    def soma_keys__password_page_set_password_form(
+        self: EntryPages,
+        soma_keys: read_ahead.KeyCollector,
+        _req: Value = None,
+        _form: Value = None,
+    ) -> None:
+        soma_keys.call(self.soma_keys_entry_frame, _req)
+
+    def soma_keys_password_page_set_password_get(
+        self: EntryPages, soma_keys: read_ahead.KeyCollector, _req: Value = None
+    ) -> None:
+        soma_keys.call(self.soma_keys__password_page_set_password_form, _req, None)

@@ -233,6 +233,22 @@ class _NotesBase(Cell):
             "tenant_scope": "leaves",
             "changes": False,
         },
+        "_replace_note_checks2": {
+            "responses": ("404",),
+            "memory_only": True,
+            "inner": True,
+            "runs_as": "caller",
+            "tenant_scope": "leaves",
+            "changes": False,
+        },
+        "_replace_note_opening2": {
+            "responses": ("403", "404"),
+            "memory_only": True,
+            "inner": True,
+            "runs_as": "caller",
+            "tenant_scope": "leaves",
+            "changes": False,
+        },
         "_policy_0_notes": {
             "requests": ("caller",),
             "memory_only": True,
@@ -283,19 +299,29 @@ class _NotesBase(Cell):
         """len(matches) — main.cell"""
         return std.as_query(matches).len()
 
-    def soma_query_export_org_notes(self: Notes, org: Value) -> Value:
-        """stream_jsonl(notes.values |> filter(n => n.org == org), "notes.jsonl") — main.cell"""
-        return (
-            std.slot_query(self.notes, "values", self.soma_query_policies_of_notes())
-            .filter(
-                Lambda("n", lambda n: n["org"] == org),
-                condition=std.Comparison(".org:Int", "==", org),
+    def soma_query_export_org_rows(self: Notes, org: Value) -> Value:
+        """notes.values
+        |> filter(n => n.org == org)
+        |> map(n => { ...n, author_email: Orgs.member_address(org, n.author) }) — main.cell"""
+        _notes: Value = std.slot_query(
+            self.notes, "values", self.soma_query_policies_of_notes()
+        ).filter(
+            Lambda("n", lambda n: n["org"] == org), condition=std.Comparison(".org:Int", "==", org)
+        )
+
+        async def _step(n: Value) -> Value:
+            return std.with_entries(
+                n, "author_email", await self.app.Orgs.member_address(org, ops.typed(n["author"]))
             )
-            .response(
-                "notes.jsonl",
-                builtin="stream_jsonl",
-                fields=("id", "org", "author", "title", "body"),
-            )
+
+        return _notes.map(Lambda("n", _step, batched=True))
+
+    def soma_query_export_org_notes(self: Notes, rows: Value) -> Value:
+        """stream_jsonl(rows, "notes.jsonl") — main.cell"""
+        return std.as_query(rows).response(
+            "notes.jsonl",
+            builtin="stream_jsonl",
+            fields=("id", "org", "author", "title", "body", "author_email"),
         )
 
     def soma_query_erase_org_batch(self: Notes, org: Value) -> Value:
@@ -411,6 +437,23 @@ class _NotesBase(Cell):
             raise ops.rejected(403, "This is not possible.")
         return None
 
+    @handler("_replace_note_checks2", "id: Int")
+    async def _replace_note_checks2(self: Notes, id_: int) -> Value:
+        """on _replace_note_checks2(id: Int) — main.cell"""
+        await self.show_note(id_)
+        return None
+
+    @handler("_replace_note_opening2", "id: Int")
+    async def _replace_note_opening2(self: Notes, id_: int) -> Value:
+        """on _replace_note_opening2(id: Int) — main.cell"""
+        try:
+            _replace_note_checks2_outcome = ops.succeeded(await self._replace_note_checks2(id_))
+        except FAILURES as _error:
+            _replace_note_checks2_outcome = self.soma_caught(_error)
+        if _replace_note_checks2_outcome.get("error") is not None:
+            raise ops.rejected(403, "This is not possible.")
+        return None
+
     @handler(
         "_policy_0_notes", "caller: Request", "_row_key: Any", "_own_row: Note", returns="Bool"
     )
@@ -448,6 +491,25 @@ class _NotesBase(Cell):
         except FAILURES as _error:
             _replace_note_checks_outcome = self.soma_caught(_error)
         if _replace_note_checks_outcome.get("error") is not None:
+            raise ops.rejected(403, "This is not possible.")
+        return None
+
+    def soma_straight__replace_note_checks2(
+        self: Notes, soma_rows: std.Snapshot, id_: Value
+    ) -> Value:
+        self.soma_straight_show_note(soma_rows, id_)
+        return None
+
+    def soma_straight__replace_note_opening2(
+        self: Notes, soma_rows: std.Snapshot, id_: Value
+    ) -> Value:
+        try:
+            _replace_note_checks2_outcome = ops.succeeded(
+                self.soma_straight__replace_note_checks2(soma_rows, id_)
+            )
+        except FAILURES as _error:
+            _replace_note_checks2_outcome = self.soma_caught(_error)
+        if _replace_note_checks2_outcome.get("error") is not None:
             raise ops.rejected(403, "This is not possible.")
         return None
 
@@ -524,6 +586,16 @@ class _NotesBase(Cell):
         self: Notes, soma_keys: read_ahead.KeyCollector, id_: Value = None
     ) -> None:
         soma_keys.call(self.soma_keys__replace_note_checks, id_)
+
+    def soma_keys__replace_note_checks2(
+        self: Notes, soma_keys: read_ahead.KeyCollector, id_: Value = None
+    ) -> None:
+        soma_keys.call(self.soma_keys_show_note, id_)
+
+    def soma_keys__replace_note_opening2(
+        self: Notes, soma_keys: read_ahead.KeyCollector, id_: Value = None
+    ) -> None:
+        soma_keys.call(self.soma_keys__replace_note_checks2, id_)
 
     def soma_keys__policy_0_notes(
         self: Notes,

@@ -120,7 +120,8 @@ class Notes(_NotesBase):
         if not await self.app.Orgs.is_admin(org, ops.entry(req, "user")):
             raise ops.rejected(403, "Only admins can export.")
         std.end_access_check()
-        return self.soma_query_export_org_notes(org)
+        rows: list[Value] = self.soma_query_export_org_rows(org)
+        return self.soma_query_export_org_notes(rows)
 
     @handler(
         "delete_org",

@@ -29,9 +29,9 @@ class App(BaseApp):
 
     Notes: Notes
     NotePages: NotePages
+    Accounts: Accounts
     Mail: Mail
     Orgs: Orgs
-    Accounts: Accounts
     EntryPages: EntryPages
     AccountPages: AccountPages
     OrgPages: OrgPages
@@ -57,7 +57,7 @@ _SCHEMA = read_constants(globals(), "_schema.json")
 
 PROGRAM = ProgramSpec(
     name="app",
-    cells=(Notes, NotePages, Mail, Orgs, Accounts, EntryPages, AccountPages, OrgPages, Ui),
+    cells=(Notes, NotePages, Accounts, Mail, Orgs, EntryPages, AccountPages, OrgPages, Ui),
     manifest=ManifestSpec(name="app", version="0.1.0"),
     source_map=_source_map(),
     variants=_SCHEMA["variants"],
@@ -65,6 +65,20 @@ PROGRAM = ProgramSpec(
     decimals=_SCHEMA["decimals"],
     storage=StorageFacts(**_SCHEMA["storage"]),
     comments={
+        "Accounts.request_link summary": "Mail a link to sign up or to reset the password",
+        "Accounts.request_link": "Mail a link to sign up or to reset the password.",
+        "Accounts.check_link summary": "Test a mailed link without using it up",
+        "Accounts.check_link": "Test a mailed link without using it up.",
+        "Accounts.set_password summary": "Choose a password with a mailed link, and log in",
+        "Accounts.set_password": "Choose a password with a mailed link, and log in.",
+        "Accounts.login summary": "Log in with a password",
+        "Accounts.login": "Log in with a password.",
+        "Accounts.me summary": "Show the caller's account",
+        "Accounts.me": "Show the caller's account.",
+        "Accounts.set_preferences summary": "Choose the language and the time zone of pages",
+        "Accounts.set_preferences": "Choose the language and the time zone of pages.",
+        "Accounts.change_email summary": "Confirm a new address with its mailed link",
+        "Accounts.change_email": "Confirm a new address with its mailed link.",
         "Orgs.create_org summary": "Create an organisation, which the caller owns",
         "Orgs.create_org": "Create an organisation, which the caller owns.",
         "Orgs.team summary": "Show an organisation with its members and invitations",
@@ -77,18 +91,6 @@ PROGRAM = ProgramSpec(
         "Orgs.accept": "Accept an invitation.",
         "Orgs.end_invitation summary": "Withdraw or decline an invitation",
         "Orgs.end_invitation": "Withdraw or decline an invitation.",
-        "Accounts.request_link summary": "Mail a link to sign up or to reset the password",
-        "Accounts.request_link": "Mail a link to sign up or to reset the password.",
-        "Accounts.check_link summary": "Test a mailed link without using it up",
-        "Accounts.check_link": "Test a mailed link without using it up.",
-        "Accounts.set_password summary": "Choose a password with a mailed link, and log in",
-        "Accounts.set_password": "Choose a password with a mailed link, and log in.",
-        "Accounts.login summary": "Log in with a password",
-        "Accounts.login": "Log in with a password.",
-        "Accounts.me summary": "Show the caller's account",
-        "Accounts.me": "Show the caller's account.",
-        "Accounts.change_email summary": "Confirm a new address with its mailed link",
-        "Accounts.change_email": "Confirm a new address with its mailed link.",
         "Frame": 'What all pages of a cell share. `menu` has results of `Ui.link` and `Ui.menu_group`, and\n`user_menu`, which opens under `user_name`, those of `Ui.link` and `Ui.menu_button`. `language`,\nsuch as "de", decides the words and the notation, and `words` overrides the catalogues.\n`stylesheet`, such as "/static/theme.css", is loaded after the library\'s own.',
         "PageView": 'A frame for one request. `query` lacks the transient parameters, whose names begin with `_`,\nexcept for those that say how to read the others.\n`back` is `_back=…` with the query to return to, or "". `done` is what `Ui.back` was given,\nand `moved` names the parameter that `earlier_page` has just lowered. `reader` is a digest of\nthe user, by which the script keeps one user\'s unsaved text from the next.',
         "TableColumn": "`sort` is the value of the parameter `sort` that orders the table by this column.",
@@ -96,21 +98,23 @@ PROGRAM = ProgramSpec(
         "HistoryChange": "Pass `old` and `new` through `display_cell`.",
         "HistoryEntry": '`action` is "created", "changed", "deleted" or "gap". Pass `at` through `display_cell`.',
     },
+    catalogues=read_constants(globals(), "_catalogues.json"),
+    typed_messages=read_constants(globals(), "_messages.json"),
     exposure=Exposure(session_roles=("Accounts", "roles_of")),
     has_external_calls=True,
     file_links=(
-        ({"mail": (1,), "orgs": (2,), "pages": (4,), "ui": (5,)}, "", {}),
+        ({"accounts": (1,), "mail": (2,), "orgs": (3,), "pages": (4,), "ui": (5,)}, "", {}),
+        ({"mail": (2,)}, "", {}),
         ({}, "", {}),
-        ({"accounts": (3,), "mail": (1,)}, "", {}),
-        ({"mail": (1,)}, "", {}),
-        ({"accounts": (3,), "orgs": (2,), "ui": (5,)}, "", {}),
+        ({"accounts": (1,), "mail": (2,)}, "", {}),
+        ({"accounts": (1,), "orgs": (3,), "ui": (5,)}, "", {}),
         ({}, "ui", {}),
     ),
     settings=(
-        SettingSpec(name="SITE_URL", type="String", default=("string", "http://localhost:8080")),
+        SettingSpec(name="OPERATORS", type="List<String>", default=("json", "[]")),
+        SettingSpec(name="SITE_URL", type="String?"),
         SettingSpec(name="MAIL_URL", type="String?", secret=True),
         SettingSpec(name="MAIL_FROM", type="String?"),
-        SettingSpec(name="OPERATORS", type="List<String>", default=("json", "[]")),
     ),
     package=__package__,
     app_class=App,

@@ -5,7 +5,7 @@ One twin gets the posts of forms, and the other the requests of their routes.
 
 import json
 import re
-from collections import Counter
+from collections import Counter, defaultdict
 from random import Random
 from typing import NamedTuple
 from urllib.parse import parse_qsl, quote, urlencode, urlsplit
@@ -95,6 +95,8 @@ class Trial:
         self._addresses = {page: [] for page in project.pages}
         self._offers = {button: [] for button in project.buttons}
         """The places at which each button has been seen."""
+        self._versions = defaultdict(list)
+        """The values that each row has had, by its slot and key."""
         self.accepted = Counter(dict.fromkeys(project.buttons, 0))
         self.counts = Counter()
 
@@ -118,9 +120,25 @@ class Trial:
         for twin in (self._forms, self._routes):
             seeded = await twin.change(0, "ann", "POST", "/law/seed")
             assert seeded.status == 200, seeded.body
+        self._versions.clear()
+        self._record_versions(await self._forms.state("ann"))
         if self._openapi is None:
             self._openapi = (await self._routes.send(_ANONYMOUS, "GET", "/openapi.json")).json
             await self._explore()
+
+    def _record_versions(self, state):
+        for slot, pairs in state["slots"].items():
+            for pair in pairs:
+                if pair not in (versions := self._versions[slot, str(pair["left"])]):
+                    versions.append(pair)
+
+    def _with_earlier_versions(self, slots):
+        return {
+            slot: [
+                old for pair in pairs for old in (pair, *self._versions[slot, str(pair["left"])])
+            ]
+            for slot, pairs in slots.items()
+        }
 
     async def _log_in(self, user):
         login = json.dumps({"user": user, "roles": self._project.world.users[user]})
@@ -161,6 +179,8 @@ class Trial:
         allowed = set(MARK.findall(address + sent if echoes else ""))
         if set(MARK.findall(response.body)) - allowed:
             slots = (await self._forms.send(place.user, "GET", "/law/visible")).json["slots"]
+            if shown.document.select_one(".ui-history"):
+                slots = self._with_earlier_versions(slots)
             allowed |= sights.visible_marks(slots, self._project.tenant_at(place.address))
         self.counts["texts"] += sights.check_text(shown, allowed)
         self.counts["responses"] += 1
@@ -250,6 +270,7 @@ class Trial:
         ours, theirs = [await twin.state(place.user) for twin in (self._forms, self._routes)]
         if ours != theirs:
             raise Violation(f"{button} and {request} store different data: {_diff(ours, theirs)}")
+        self._record_versions(ours)
         if ours["user"] != place.user and place.user != _ANONYMOUS and rng.random() < 0.7:
             await self._log_in(place.user)  # a button has ended the session
 
@@ -314,7 +335,8 @@ def _query(key):
 
 def _offered_keys(shown, button):
     """Return the key of each row in which a page has a button enabled, or `{}` outside a table."""
-    targets = (x.get("href") or x.get("action", "") for x in shown.document.find_all(["a", "form"]))
+    elements = shown.document.select("main a, main form")  # a menu may repeat a page's button
+    targets = (x.get("href") or x.get("action", "") for x in elements)
     own = (x for x in map(urlsplit, targets) if x.path.endswith(f"/-/{button.name}"))
     return [{x: y for x, y in parse_qsl(url.query) if x.startswith("row_")} for url in own]
 

@@ -12,6 +12,7 @@ _HINTS = {
     "password": [_PASSWORD],
     "current_password": [_PASSWORD],
     "token": ["mailed"],
+    "zone": ["UTC", "Europe/Berlin"],
 }
 _ORGANISATIONS = """
     let password_hash = hash_password("PASSWORD")
