@@ -37,7 +37,11 @@ def _add_route(
         is_few = s.binary(builtin("len", query.local("matches")), "<=", n.Int(_MOST_FOUND))
         is_small = s.either(s.equal(query.local("q"), s.text("")), is_few)
         lines.append(s.require(is_small, 422, s.text(_TOO_MANY)))
-    lines += [s.let("_ordered", query.ordered()), s.returning(_file(scope, query, form))]
+    ordered = query.local("matches")
+    if query.sorted:
+        ordered = "_ordered"
+        lines.append(s.let(ordered, query.ordered()))
+    lines.append(s.returning(_file(scope, query, ordered, form)))
     first: s.Lines = [scope.view(), *state.bindings(), *way.whole_page()]
     name = f"{scope.page.name}_{query.rows.prefix}{word}"
     route = way.route(name, "GET", suffix, [state.param], way.to(first, lines))
@@ -48,8 +52,8 @@ def _add_route(
     return scope.pages.draw("download", s.text(label), address)
 
 
-def _file(scope: PageScope, query: TableQuery, form: str) -> n.Expr:
-    """Return the response with the rows in `_ordered`."""
+def _file(scope: PageScope, query: TableQuery, ordered: str, form: str) -> n.Expr:
+    """Return the response with the rows in the variable `ordered`."""
     rows, cells, columns = query.rows, query.cells, _columns(query)
     row = s.map_of({f"c{at}": cells.exported(column) for at, column in enumerate(columns)})
     labels = items(builtin("translate", cells.label(column), VIEW) for column in columns)
@@ -57,7 +61,7 @@ def _file(scope: PageScope, query: TableQuery, form: str) -> n.Expr:
     if form == "csv":
         options["excel"] = s.binary(s.field(VIEW, "language"), "??", s.text("en"))
     name = bare_name(rows.slot.name) if rows.slot else scope.page.name
-    listed = pipe("_ordered", "map", rows.function(row))
+    listed = pipe(ordered, "map", rows.function(row))
     return builtin(f"stream_{form}", listed, s.text(f"{name}.{form}"), s.map_of(options))
 
 

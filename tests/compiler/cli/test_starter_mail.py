@@ -175,7 +175,7 @@ def test_a_link_leads_to_the_port_that_is_served(product, tmp_path):
         node.wait_ready()
         headers = {"Content-Type": "application/json"}
         node.request("POST", "/api/password-links", {"email": "ann@example.com"}, headers)
-        wait_until(lambda: "token=" in node.log, "the mail is printed")
+        wait_until(lambda: "Mail to" in node.log, "the mail is printed")
         assert f" http://localhost:{urlsplit(node.url).port}/password#" in node.log
 
 
