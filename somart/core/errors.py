@@ -275,18 +275,17 @@ def stack_overflow() -> SomaError:
     return SomaError("stack overflow (recursion depth exceeded)", STACK_OVERFLOW)
 
 
-def too_large(size: str, most: str) -> SomaError:
+def too_large(size: str, most: str, advice: str = limits.SMALLER_STEPS) -> SomaError:
     """Return the error for a transaction too large to replicate. Both arguments include a unit."""
     return SomaError(
-        f"the transaction is too large: it writes {size}, and {most} are the most; "
-        f"{limits.SMALLER_STEPS}",
+        f"the transaction is too large: it writes {size}, and {most} are the most; {advice}",
         TOO_LARGE,
     )
 
 
-def too_many_bytes(size: int, most: int) -> SomaError:
+def too_many_bytes(size: int, most: int, advice: str = limits.SMALLER_STEPS) -> SomaError:
     """Return the `too_large` error for sizes given in bytes."""
-    return too_large(f"{size / 2**20:.1f} MiB", f"{most / 2**20:.0f} MiB")
+    return too_large(f"{size / 2**20:.1f} MiB", f"{most / 2**20:.0f} MiB", advice)
 
 
 def wrong_arity(name: str, expected: int, got: int, least: int | None = None) -> SomaError:

@@ -19,6 +19,7 @@ from ...resolve.annotations.scale_settings import is_shared_slot
 from ...resolve.code.bodies import Body
 from ...resolve.code.callgraph import call_graph
 from ...resolve.code.each_loops import has_each
+from ...resolve.code.effects import effects_of
 from ...resolve.code.jobs import internal_handlers
 from ...resolve.code.name_resolution import FoundSlot, Target, resolve
 from ...resolve.code.scopes import Scopes
@@ -181,6 +182,9 @@ class Routines:
         return {self.of(body.root) for body in found}
 
     def _has_loop(self, routine: Routine) -> bool:
+        effects = effects_of(self.program)
+        if any(map(effects.cascades, effects.own(routine.source))):
+            return True
         return self.first_recursion(routine) is not None or any(
             isinstance(node, (n.For, n.While, n.Lambda))
             or (isinstance(node, n.Call) and node.name in HIGHER_ORDER)

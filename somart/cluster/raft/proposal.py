@@ -101,10 +101,10 @@ def pack(commands: tuple[Command, ...]) -> bytes:
 
 
 def size_without_history(command: Command) -> int:
-    """Return the size that a command would have if no slot were `versioned`."""
+    """Return the size that a command would have without deletions, if no slot were `versioned`."""
     if isinstance(command, Proposal):
         writes = tuple(
-            (name, key, row) for name, key, row in command.writes if not is_history(name)
+            (name, key, row) for name, key, row in command.writes if row and not is_history(name)
         )
         command = msgspec.structs.replace(command, writes=writes)
     return len(pack((command,)))

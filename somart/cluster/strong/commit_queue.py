@@ -17,6 +17,7 @@ from ...core.base import limits
 from ...core.errors import DEPOSED as TOO_LATE
 from ...core.errors import NO_QUORUM, UNKNOWN, SomaError
 from ...core.storage.interface import Conflict
+from ...core.storage.readers import size_advice
 from ...core.storage.table_writes import TableWrites
 from ..raft.errors import ConsensusFailure
 from ..raft.keepalive import KEEPALIVE_ROWS
@@ -218,7 +219,8 @@ class StrongCommitQueue:
         if mixed:
             self.halves.abandon()
         if isinstance(outcome, ConsensusFailure):
-            self._fail_group(group, partial(error_of, outcome))
+            self._fail({member: error_of(outcome, size_advice(member.writes)) for member in group})
+            self.release()
         elif isinstance(outcome, SomaError):
             self._fail_group(group, lambda: outcome)
         elif outcome.rejection == DEPOSED:

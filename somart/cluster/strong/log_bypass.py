@@ -16,14 +16,18 @@ from ...core.base.timer_ticks import TICK, Tick
 from ...core.errors import DEPOSED, SomaError, too_many_bytes
 from ...core.model.slot_properties import is_history
 from ...core.storage.interface import DURABLE, Commit
+from ...core.storage.readers import size_advice
 from ...core.storage.value_codec import encode
 from ..eventual.replicated_memory import ReplicatedStore
 from ..raft.log_storage import write_applied
 from ..raft.service import ConsensusService
 from .raft_driver import RaftSequencer
-from .tickets import too_many_rows
+from .tickets import check_row_count
 
 _LOST = "its disk failed while another node was joining; repair the disk and restart this node"
+
+_FRAMING = 4
+"""The bytes of a deletion in the log, besides its table and key."""
 
 
 class LogBypass:
@@ -129,7 +133,8 @@ class LogBypass:
 
 def _check_size(transaction: Commit[Table, TableReader], changes: Changes) -> None:
     """Apply the log's limits, so that a program does not begin to fail when a node joins."""
-    rows = size = history_size = 0
+    check_row_count(transaction.writes)
+    size = exempt_size = 0
     for table, pending in transaction.writes.items():
         if not table.strong:
             continue
@@ -140,13 +145,13 @@ def _check_size(transaction: Commit[Table, TableReader], changes: Changes) -> No
                 content = stored.encode() if isinstance(stored, str) else stored
                 written += len(str(key)) + len(content)
         if is_history(table.name):
-            history_size += written
+            exempt_size += written
         else:
-            rows += len(pending.data)
             size += written
-    if rows > limits.STRONG_ROWS:
-        raise too_many_rows(f"{rows:,} rows")
+        if cascaded := pending.cascaded:
+            exempt_size += sum(map(len, cascaded)) + len(cascaded) * (len(table.name) + _FRAMING)
     if size > limits.STRONG_BYTES:
         raise too_many_bytes(size, limits.STRONG_BYTES)
-    if size + history_size > limits.STRONG_BYTES_WITH_HISTORY:
-        raise too_many_bytes(size + history_size, limits.STRONG_BYTES_WITH_HISTORY)
+    if size + exempt_size > limits.STRONG_BYTES_WITH_HISTORY:
+        advice = size_advice(transaction.writes)
+        raise too_many_bytes(size + exempt_size, limits.STRONG_BYTES_WITH_HISTORY, advice)

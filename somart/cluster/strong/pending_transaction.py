@@ -7,7 +7,6 @@ from ...core.backends.tables.read_set import ReadSet
 from ...core.backends.tables.table import Table
 from ...core.base import limits
 from ...core.base.timer_ticks import Tick
-from ...core.model.slot_properties import is_history
 from ...core.storage.approximate_keys import ROUGH, index_key
 from ...core.storage.range_reads import RangeRead
 from ...core.storage.rows import Key, Move, TransitionEntry
@@ -26,7 +25,7 @@ from ..raft.replicated_state import WINDOW, WINDOW_KEYS, RevisionChange
 from .order_interface import ProposalBuilder
 from .raft_driver import RaftSequencer
 from .tables import row_of
-from .tickets import Outcome, too_many_rows
+from .tickets import Outcome, check_row_count
 
 FEW_WRITES = WINDOW_KEYS // WINDOW
 """Proposals that write no more keys never fill the window of changes."""
@@ -132,9 +131,7 @@ class PendingTransaction:
         Raises SomaError for a bad value or too many rows.
         """
         strong = [(table, pending.data) for table, pending in self.writes.items() if table.strong]
-        count = sum(len(data) for table, data in strong if not is_history(table.name))
-        if count > limits.STRONG_ROWS:
-            raise too_many_rows(f"{count:,} rows")
+        check_row_count(self.writes)
         rows = self.rows
         size = 0
         for table, data in strong:

@@ -1,11 +1,14 @@
 """The tickets of operations that wait for consensus, and the errors that they can end in."""
 
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
 
+from ...core.backends.tables.table import Table
 from ...core.base import limits
 from ...core.errors import NO_QUORUM, UNKNOWN, SomaError, too_large, too_many_bytes
+from ...core.model.slot_properties import is_history
 from ...core.storage.interface import DURABLE, Conflict
+from ...core.storage.table_writes import TableWrites
 from ..eventual.remote_reads import Waiter
 from ..raft.errors import ConsensusFailure, ProposalTooLarge
 
@@ -71,6 +74,17 @@ def too_many_rows(count: str) -> SomaError:
     return too_large(count, f"{limits.STRONG_ROWS:,}")
 
 
+def check_row_count(writes: Mapping[Table, TableWrites]) -> None:
+    """Raise SomaError for too many strong rows. Those of histories and cascades do not count."""
+    count = sum(
+        pending.direct
+        for table, pending in writes.items()
+        if table.strong and not is_history(table.name)
+    )
+    if count > limits.STRONG_ROWS:
+        raise too_many_rows(f"{count:,} rows")
+
+
 def lacks_quorum(failure: SomaError | Conflict | None) -> bool:
     """Return whether an operation has waited for a quorum in vain."""
     return isinstance(failure, SomaError) and failure.kind in (NO_QUORUM, UNKNOWN)
@@ -81,8 +95,8 @@ def not_attempted_error() -> SomaError:
     return SomaError("no quorum: the transaction was not attempted", NO_QUORUM)
 
 
-def error_of(failure: ConsensusFailure) -> SomaError:
+def error_of(failure: ConsensusFailure, advice: str = limits.SMALLER_STEPS) -> SomaError:
     """Return the error that a program sees for a failure of consensus."""
     if isinstance(failure, ProposalTooLarge):
-        return too_many_bytes(failure.size, failure.most)
+        return too_many_bytes(failure.size, failure.most, advice)
     return SomaError(str(failure), NO_QUORUM if failure.definite else UNKNOWN)

@@ -291,7 +291,8 @@ With more, the transaction runs again. The value must be the same on all replica
 
 STRONG_ROWS = 25_000
 """Maximum keys of strong memory that one transaction may write. Each node applies them in one step
-and serves nothing else meanwhile; this many take about half a second.
+and serves nothing else meanwhile; this many take about half a second. The rows that a cascade
+deletes do not count, because a program cannot delete fewer.
 """
 
 STRONG_BYTES = 10 * 1024 * 1024
@@ -300,7 +301,7 @@ plus some headroom. Each node copies and stores it several times.
 """
 
 STRONG_BYTES_WITH_HISTORY = 48 * 1024 * 1024
-"""The same with its versions, which count towards no other limit. A message has at most 64 MiB."""
+"""The same with its versions and deletions. A message has at most 64 MiB."""
 
 REPLICATED_BYTES = 48 * 1024 * 1024
 """Maximum bytes that a transaction on eventual or causal memory may replicate. It travels in one
@@ -1165,6 +1166,9 @@ SCHEMA_RETRY_SECONDS = 1.0
 
 RULE_FIRST_ROWS = 8
 """The first page of the rows that a rule checks. Each may cost a query."""
+
+CASCADE_PAGE_KEYS = 5_000
+"""The keys that a cascade lists between two polls, which takes a few milliseconds."""
 
 RULE_PAIRED_ROWS = 32
 """The changed rows that a rule compares with each partner, before it queries their groups."""

@@ -11,6 +11,7 @@ from typing import Any
 
 from .. import ops
 from ..base import limits
+from ..base.pacing import walked
 from ..errors import (
     FAILURES,
     REQUIRE_FAILED,
@@ -38,16 +39,18 @@ from ..storage.rows import Key, TableEntry, is_reserved_key
 from ..storage.value_codec import encode
 from ..txn.transaction import CURRENT, drive, fetched
 from ..values import Value, text
+from ..values.slot_keys import escaped
 from .condition import UNUSED_ID, Condition, Id, field_of
 from .constraint import Source, for_all, sharing_aggregates
 from .probe import Probe, WrittenRows
-from .references import Referrers
+from .references import Referrers, link_of
 
 Changes = Mapping[TableHandle, Collection[Key]]
 Row = tuple[Key, TableEntry | None]
 Test = Callable[[Iterable[Id]], Awaitable[None]]
 Sums = dict[int, WrittenRows]
 
+_UNWRITTEN: Any = sentinel("_UNWRITTEN")
 _MISSING = "This does not exist."
 _STILL_USED = "This cannot be deleted, because it is still in use."
 _STILL_REFERRED = "This cannot be changed, because it is still in use."
@@ -132,7 +135,11 @@ class IncrementalCheck:
     async def _follow_changes(self) -> None:
         for at, sources in enumerate(self._condition.tables):
             for source in sources:
-                if keys := self._relevant_keys(at, source):
+                keys = self._relevant_keys(at, source)
+                if keys and self._transaction.cascaded and not self._reads[at].needs_row:
+                    keys, targets = self._without_cascaded(at, source, keys)
+                    await self._follow_cascaded(at, targets)
+                if keys:
                     rows = await fetched(self._changed_rows, self._reads[at], source, keys)
                     if at and self._condition.rule.kind == FOREIGN_KEY:
                         written = self._transaction.writes[source.table].data
@@ -145,22 +152,86 @@ class IncrementalCheck:
 
     def _relevant_keys(self, at: int, source: Source) -> Collection[Key]:
         """Return the written keys of a read's table, without those that cannot break the rule."""
-        keys, rule = self._changes.get(source.table, ()), self._condition.rule
-        if not keys or rule.kind not in (FOREIGN_KEY, TENANT_REFERENCE, FIXED_TENANT):
+        keys = self._changes.get(source.table, ())
+        if not keys:
             return keys
-        if at == 0:  # a deleted row has neither a reference nor a tenant
-            written = self._transaction.writes[source.table].data
-            return [key for key in keys if written[key] is not None]
-        if rule.kind != FOREIGN_KEY:
+        read, written = self._reads[at], self._transaction.writes[source.table].data
+        if self._ignores_deletions(at):
+            return [key for key in walked(keys) if written[key] is not None]
+        notes = self._transaction.cascaded
+        if notes is None or read.parent is None or read.rows != BY_KEY or read.defaults:
             return keys
         # A row that refers to a key after its cascade is a written one, which is tested anyway.
-        child, cascaded = self._condition.tables[0][0].table, self._transaction.cascaded or ()
-        return [key for key in keys if (child, rule.name, key) not in cascaded]
+        link = link_of(self._condition.tables[read.parent][0], read, source)
+        settled = notes.settled.get(link, ())
+        return [
+            key
+            for key in walked(keys)
+            # A missing field reads the key "null", and is in no range of a cascade.
+            if written[key] is not None or key not in settled or key == "null"
+        ]
+
+    def _ignores_deletions(self, at: int) -> bool:
+        """Return whether the condition cannot become false because a read loses a row."""
+        if at > 0:
+            return bool(self._reads[at].pair_method)
+        # A deleted row has neither a reference nor a tenant.
+        is_link = self._condition.rule.kind in (FOREIGN_KEY, TENANT_REFERENCE, FIXED_TENANT)
+        return is_link or self._is_about_stored_rows
+
+    @property
+    def _is_about_stored_rows(self) -> bool:
+        return self._condition.part.over not in ("", CHANGES)
+
+    def _is_deleted(self, one: Id) -> bool:
+        """Return whether an id is that of a deleted row, about which the condition says nothing."""
+        if not (self._is_about_stored_rows and isinstance(one, str)):
+            return False
+        pending = self._transaction.writes.get(self._condition.sources[0].table)
+        return pending is not None and pending.data.get(escaped(one), _UNWRITTEN) is None
+
+    # --- cascades ---------------------------------------------------------------------------------
+
+    def _without_cascaded(
+        self, at: int, source: Source, keys: Collection[Key]
+    ) -> tuple[Collection[Key], list[Value]]:
+        """Take out the deleted rows of which a cascade knows the value by which a read selects.
+
+        Return the other keys, and those values.
+        """
+        read, notes = self._reads[at], self._transaction.cascaded
+        if notes is None or read.rows != BY_FIELD or (read.parent is not None and not read.via):
+            return keys, []
+        path = (read.field or "_value") if read.key_part is None else f"_key[{read.key_part}]"
+        known: set[Key] = set()
+        targets: list[Value] = []
+        for children in notes.children.get((source.table, path), ()):
+            known.update(walked(children.keys))
+            targets += children.targets
+        if not known or not {"null", *read.defaults}.isdisjoint(map(text, walked(targets))):
+            return keys, []
+        written = self._transaction.writes[source.table].data
+        others = [key for key in walked(keys) if key not in known or written[key] is not None]
+        return others, (targets if len(others) < len(keys) else [])
+
+    async def _follow_cascaded(self, at: int, targets: list[Value]) -> None:
+        """Test the remaining ids for which a read selects rows by one of these values."""
+        read = self._reads[at]
+        if read.parent is None:
+            await self.test(map(text, walked(targets)))
+            return
+        if read.further_fields:  # their values are unknown, so they match any parent
+            read, targets = read._replace(components=(0,)), [[target] for target in targets]
+        await self._follow_references(read, read.parent, targets, self.test)
+
+    # --- tests ------------------------------------------------------------------------------------
 
     async def test(self, ids: Iterable[Id]) -> None:
         """Test some ids."""
         new = [one for one in dict.fromkeys(ids) if one not in self._tested]
         self._tested.update(new)
+        if self._transaction.cascaded:
+            new = [one for one in walked(new) if not self._is_deleted(one)]
         condition = self._condition
         if new and condition.part.change:
             self._sums = self._sums or await fetched(self._written_rows)
@@ -185,9 +256,11 @@ class IncrementalCheck:
                 return None
             pending = transaction.writes.get(source.table)
             written = pending.data if pending else {}
-            stored = gather(partial(transaction.base.get, source.table, key) for key in written)
-            old_sums[at] = _grouped(read, source, zip(written, stored, strict=True))
-            new_sums[at] = _grouped(read, source, written.items())
+            keys, unread = self._without_cascaded(at, source, written) if written else ((), [])
+            stored = self._stored_rows(source, keys)
+            old_sums[at] = _grouped(read, source, zip(walked(keys), stored, strict=True))
+            new_sums[at] = _grouped(read, source, walked(written.items()))
+            new_sums[at].omit(unread)
         return old_sums, new_sums
 
     async def _needs_full_sums(self, one: Id) -> bool:
@@ -199,6 +272,8 @@ class IncrementalCheck:
             return True
         condition, (old_sums, new_sums) = self._condition, self._sums
         after = await condition.probe(condition.part.change, new_sums, one)
+        if after.lacks_rows:
+            return True
         if not (after.holds and after.differences):
             return not after.holds
         before = await self._before(partial(condition.probe, condition.part.change, old_sums), one)
@@ -233,13 +308,17 @@ class IncrementalCheck:
         is_cheap = read.rows == BY_KEY and read.parent is None
         if is_cheap or source.table.log or (read.rows == ANYWHERE and read.uses is None):
             return [(key, None) for key in keys]
-        old = gather(partial(self._transaction.base.get, source.table, key) for key in keys)
+        old = self._stored_rows(source, keys)
         return [
             (key, entry)
-            for key, before in zip(keys, old, strict=True)
+            for key, before in zip(walked(keys), old, strict=True)
             if _used(read, source, before) != _used(read, source, written[key])
             for entry in filter(None, (before, written[key]))
         ]
+
+    def _stored_rows(self, source: Source, keys: Collection[Key]) -> list[TableEntry | None]:
+        get = self._transaction.base.get
+        return gather(partial(get, source.table, key) for key in walked(keys))
 
     def _reject_hidden_entities(self, read: RuleRead, source: Source, keys: Iterable[Key]) -> None:
         lists_ids = any(one.rows == ANYWHERE or one.via for one in self._reads)
@@ -276,7 +355,7 @@ class IncrementalCheck:
         if not rows:
             return
         if read.rows != ANYWHERE and read.parent is None:
-            await test(self._condition.id_of(read, source, *row) for row in rows)
+            await test(self._condition.id_of(read, source, *row) for row in walked(rows))
         elif read.parent is None or (targets := _targets(read, source, rows)) is None:
             await test(await fetched(lambda: list(self._all_ids())))
         else:
@@ -289,7 +368,8 @@ class IncrementalCheck:
         referrers, size = Referrers(source, read), limits.RULE_FIRST_ROWS
         todo: list[tuple[Value, Any]] = [(target, None) for target in targets]
         while todo:  # in growing pages, as the first row usually decides
-            pages = await fetched(gather, [partial(referrers.page, *one, size) for one in todo])
+            reads = [partial(referrers.page, *one, size) for one in todo]
+            pages = await fetched(lambda reads: gather(walked(reads)), reads)
             await self._follow(parent, source, [*rows for rows, _ in pages], test)
             todo = [(one[0], rest) for one, (_, rest) in zip(todo, pages, strict=True) if rest]
             size = min(8 * size, limits.ROWS_PER_PAGE)
@@ -379,7 +459,7 @@ class IncrementalCheck:
         """Return the key, the stored version and the new one of each row that has been set."""
         transaction, table = self._transaction, source.table
         new = {key: transaction.writes[table].data[key] for key in self._changes.get(table, ())}
-        old = gather(partial(transaction.base.get, table, key) for key in new)
+        old = self._stored_rows(source, new)
         return [
             (key, before, now) for (key, now), before in zip(new.items(), old, strict=True) if now
         ]
@@ -473,10 +553,10 @@ def _target(read: RuleRead, source: Source, key: Key, entry: TableEntry | None) 
 def _targets(read: RuleRead, source: Source, rows: list[Row]) -> list[Value] | None:
     """Return the values by which other rows refer to these, or None if any id may read them."""
     try:
-        values = [_target(read, source, key, entry) for key, entry in rows]
+        values = [_target(read, source, key, entry) for key, entry in walked(rows)]
     except FAILURES:
         return None
-    distinct = {encode(value): value for value in values}.values()
+    distinct = {encode(value): value for value in walked(values)}.values()
     parts = chain.from_iterable(distinct) if read.components else distinct
     # A missing row or field gives `()`, which is the key "null".
     return list(distinct) if {"null", *read.defaults}.isdisjoint(map(text, parts)) else None

@@ -1,7 +1,7 @@
 """Observes the evaluation of a condition, and gives its sums only the rows that have changed."""
 
 from collections import defaultdict
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from decimal import Decimal
 
 from .. import ops
@@ -29,6 +29,16 @@ class WrittenRows:
 
     def __init__(self) -> None:
         self._groups: defaultdict[str | None, list[Value]] = defaultdict(list)
+        self._omitted: set[str | None] = set()
+
+    def omit(self, selectors: Iterable[Value]) -> None:
+        """Note that some rows with these values are left out, because nobody has read them."""
+        self._omitted.update(map(_group, selectors))
+
+    def may_omit(self, selector: Value) -> bool:
+        """Return whether `matching` may lack a row."""
+        group = _group(selector)
+        return bool(self._omitted) and (group is None or group in self._omitted)
 
     def add(self, selector: Value, item: Value) -> None:
         self._groups[_group(selector)].append(item)
@@ -60,12 +70,13 @@ class Probe:
     With only the written rows in its `sums`, by their positions, it notes the `differences` of the
     sides of equalities, and the `inputs` of the sums. Otherwise it notes which comparisons were
     `evaluated`, and the `failures` among them: the distance of two numbers, or other operands.
+    If a sum `lacks_rows`, the results mean nothing.
     """
 
     def __init__(self, sums: Mapping[int, WrittenRows]) -> None:
         self._sums = sums
         self._alternatives: dict[int, Value] = {}  # those of the current `||` that have failed
-        self.holds = False
+        self.holds = self.lacks_rows = False
         self.differences: dict[int, Value] = {}
         self.inputs: list[object] = []
         self.evaluated: set[int] = set()
@@ -134,4 +145,5 @@ class Probe:
     def rows(self, position: int, selector: Input, *others: Input) -> list[Value]:
         """Return the written rows that a sum with these inputs may contain."""
         self.inputs.append(encode([*map(value_of, (selector, *others))]))
+        self.lacks_rows |= self._sums[position].may_omit(value_of(selector))
         return self._sums[position].matching(value_of(selector))

@@ -1,29 +1,33 @@
-"""Finds the rows that refer to a row, and cascades deletions to them."""
+"""Finds the rows that refer to a row."""
 
 import re
-from collections import defaultdict
 from collections.abc import Iterator, Sequence
 from contextlib import suppress
 from functools import partial
-from typing import NamedTuple
 
 from ..base import limits
+from ..base.pacing import walked
 from ..model.index_spec import parse_index
-from ..model.rule_spec import RuleRead, RuleSpec
+from ..model.rule_spec import RuleRead
 from ..storage.fetching import gather
 from ..storage.index_questions import EntriesOf, KeySetOf, RowsOf
 from ..storage.index_ranges import IndexRange, IndexUnusable
 from ..storage.indexes import index_of, key_of, keys_of
-from ..storage.interface import TableHandle
 from ..storage.rows import Item, Key, TableEntry
-from ..txn.preempt import paced
-from ..txn.slots.unique_fields import unique_values
+from ..txn.cascade_notes import Link
+from ..txn.preempt import paced_sorted
 from ..txn.transaction import CURRENT
 from ..values import Value, equal, text
 from ..values.json_codec import looks_like_json
 from .constraint import Source
 
 _INT = re.compile(r"0|-?[1-9][0-9]{0,99}")
+
+
+def link_of(child: Source, read: RuleRead, parent: Source) -> Link:
+    """Return the link by which a read of `parent` takes its key from the rows of `child`."""
+    columns = parse_index(read.via).columns[: len(read.components) or 1]
+    return Link(child.table, (columns, read.components), parent.table)
 
 
 class Referrers:
@@ -51,21 +55,27 @@ class Referrers:
         rows = transaction.stream(table)
         return [row for row in rows if self.refers(*row, target) is not False], None
 
+    def rows(self, target: Value) -> Iterator[Item]:
+        """Yield all rows that may refer to `target`, and let others run meanwhile."""
+        # Each page from a database would repeat the deletion.
+        limit = None if self._is_in_database else limits.ROWS_PER_PAGE
+        page, rest = self.page(target, None, limit)
+        yield from walked(page)
+        while rest is not None:
+            page, rest = self.page(target, rest, limit)
+            yield from walked(page)
+
     def keys(self, target: Value) -> list[Key] | None:
-        """Return the keys of the rows that refer to `target`, or None if only the rows can tell."""
+        """Return the keys of the rows that refer to `target`, or None if only the rows can tell.
+
+        They are not added to `rows_read`.
+        """
         if not self._is_exact_for(self._parts(target)):
             return None
-        transaction, table = CURRENT.get(), self._source.table
-        limit = limits.POSTGRES_KEY_LOCKS + 1 if self._is_in_database else None
         for wanted in self._ranges(target):
             with suppress(IndexUnusable):
-                entries, flags = transaction.read_index(table, EntriesOf(wanted, limit))
-                if wanted.exact and not flags:
-                    if len(entries) == limit:
-                        keys = self._key_set(wanted)
-                        transaction.counted(table, keys[limit:])
-                        return keys
-                    return keys_of(entries)
+                if wanted.exact:
+                    return self._keys_in(wanted)
         return None
 
     def keys_of_any(self, targets: list[Value]) -> list[Key] | None:
@@ -73,9 +83,39 @@ class Referrers:
         if self._is_in_database and not self._components and self._is_exact_for(targets):
             with suppress(IndexUnusable):
                 wanted = self._index.tested(self._index.select(), 0, "in", targets)
-                if wanted.exact:
+                if wanted.exact and self._have_many_rows(targets):
                     return self._key_set(wanted)
         return None
+
+    def _have_many_rows(self, targets: list[Value]) -> bool:
+        """Fewer rows are listed for each target, because that locks only their own ranges."""
+        most = limits.POSTGRES_KEY_LOCKS
+        if len(targets) == 1 or len(targets) > most:
+            return len(targets) > most
+        ranges = (self._index.select([target]) for target in targets)
+        pages = gather(partial(self._entries, wanted, most + 1) for wanted in ranges)
+        return sum(map(len, pages)) > most
+
+    def _keys_in(self, wanted: IndexRange) -> list[Key]:
+        """Return the keys of a range, and let others run meanwhile. Raises IndexUnusable."""
+        if self._is_in_database:
+            entries = self._entries(wanted, limits.POSTGRES_KEY_LOCKS + 1)
+            is_long = len(entries) > limits.POSTGRES_KEY_LOCKS
+            return self._key_set(wanted) if is_long else keys_of(entries)
+        keys: list[Key] = []
+        while True:
+            entries = self._entries(wanted, limits.CASCADE_PAGE_KEYS)
+            keys += keys_of(walked(entries))
+            if len(entries) < limits.CASCADE_PAGE_KEYS:
+                return keys
+            wanted = wanted._replace(low=entries[-1] + b"\0")
+
+    def _entries(self, wanted: IndexRange, limit: int) -> list[bytes]:
+        """Return entries without adding them to `rows_read`. Raises IndexUnusable."""
+        entries, flags = CURRENT.get().search_index(self._source.table, EntriesOf(wanted, limit))
+        if flags:
+            raise IndexUnusable
+        return entries
 
     def _is_exact_for(self, values: Sequence[Value]) -> bool:
         # In other columns, values that differ can have the same entry, as 7 and 7.0 do.
@@ -92,7 +132,7 @@ class Referrers:
         if flags:
             raise IndexUnusable
         assert not isinstance(keys, int)
-        return sorted(keys)
+        return paced_sorted(list(keys))
 
     def _ranges(self, target: Value) -> Iterator[IndexRange]:
         """Yield a range for each type that the column may have: the key "7" is also the Int 7."""
@@ -120,156 +160,3 @@ class Referrers:
             return None
         pairs = zip(values, self._parts(target), strict=True)
         return all(a is not None and (text(a) == text(b) or equal(a, b)) for a, b in pairs)
-
-
-class _Child(NamedTuple):
-    """The referring side of a foreign key. Without `referrers`, both rows have the same key."""
-
-    source: Source
-    referrers: Referrers | None
-    rule: RuleSpec
-
-
-_Rows = dict[Key, TableEntry | None]
-"""Rows by key. None stands for a row that has not been read."""
-
-
-class _Page(NamedTuple):
-    """The rows that refer to some rows. If it `is_exact`, an index shows that no other row can."""
-
-    rows: _Rows
-    is_exact: bool = False
-
-
-class _Cascade:
-    """The `doomed` rows of one deletion, and the values of the rows with a `cleared` reference.
-
-    `settled` is its addition to `Transaction.cascaded`.
-    """
-
-    def __init__(self) -> None:
-        self.doomed: dict[Source, _Rows] = defaultdict(dict)
-        self.cleared: dict[Source, dict[Key, Value]] = defaultdict(dict)
-        self.settled: set[tuple[TableHandle, str, Key]] = set()
-
-    def delete(self, source: Source, rows: _Rows) -> _Rows:
-        """Add rows to `doomed`, and return those that are new there."""
-        doomed = self.doomed[source]
-        new = {key: entry for key, entry in rows.items() if key not in doomed}
-        doomed.update(new)
-        return new
-
-    def clear(self, source: Source, rows: _Rows, path: Sequence[str]) -> None:
-        """Add rows to `cleared`, without their reference at `path`."""
-        cleared = self.cleared[source]
-        for key, entry in rows.items():
-            assert entry is not None
-            cleared[key] = _cleared(cleared[key] if key in cleared else source.value(entry), path)
-
-
-class Cascades:
-    """The foreign keys with `cascade` or `set_null`."""
-
-    def __init__(self) -> None:
-        self._children: dict[TableHandle, list[_Child]] = defaultdict(list)
-
-    def add(self, child: Source, parent: Source, rule: RuleSpec) -> None:
-        """Have deletions in `parent` apply the action of a foreign key of `child`."""
-        read = rule.parts[0].reads[1]
-        assert parent.slot is not None
-        assert read.via or not rule.target_field
-        referrers = Referrers(child, read) if read.via else None
-        self._children[parent.table].append(_Child(child, referrers, rule))
-        parent.slot.cascade = partial(self._apply, parent)
-
-    def _apply(self, parent: Source, key: Key, deleted: TableEntry) -> None:
-        # All rows are found first, because `NotFetched` repeats the deletion.
-        cascade = self._reached({parent: {key: deleted}})
-        for source, rows in cascade.cleared.items():
-            assert source.slot is not None
-            for stored, value in rows.items():
-                if stored not in cascade.doomed[source]:
-                    source.slot.overwrite(stored, value)
-        for source, entries in cascade.doomed.items():
-            assert source.slot is not None
-            source.slot.remove(entries)
-        for source, rows in (cascade.cleared | cascade.doomed).items():
-            assert source.slot is not None
-            if source.slot.has_invariants:
-                for stored in cascade.cleared[source] | rows:
-                    is_deleted = stored in cascade.doomed[source]
-                    source.slot.check_invariants("delete" if is_deleted else "set", stored)
-        transaction = CURRENT.get()
-        transaction.cascaded = transaction.cascaded or set()
-        transaction.cascaded |= cascade.settled
-
-    def _reached(self, level: dict[Source, _Rows]) -> _Cascade:
-        """Follow the foreign keys from some deleted rows, with one round trip for each level."""
-        cascade = _Cascade()
-        while level:
-            edges = [
-                (child, source, rows)
-                for source, rows in level.items()
-                for child in self._children[source.table]
-            ]
-            pages, level = gather(partial(self._referring_to_any, *edge) for edge in edges), {}
-            for ((source, _, rule), _, parents), page in zip(edges, pages, strict=True):
-                if page.is_exact and not rule.target_field:
-                    cascade.settled.update((source.table, rule.name, key) for key in parents)
-                if rule.sets_null:
-                    cascade.clear(source, page.rows, rule.referring_path)
-                elif new := cascade.delete(source, page.rows):
-                    level.setdefault(source, {}).update(new)
-        return cascade
-
-    def _referring_to_any(self, child: _Child, parent: Source, rows: _Rows) -> _Page:
-        # Fewer rows are looked up one by one, because that locks only their own ranges.
-        has_many = len(rows) > limits.POSTGRES_KEY_LOCKS and not child.rule.target_field
-        if has_many and child.referrers is not None:
-            keys = child.referrers.keys_of_any(list(map(parent.key, rows)))
-            if keys is not None:
-                return _Page(self._rows_at(child, keys), is_exact=True)
-        referring = partial(self._referring, child, parent)
-        pages = gather(partial(referring, key, rows[key]) for key in paced(rows))
-        merged = {**page.rows for page in pages}
-        return _Page(merged, all(page.is_exact for page in pages))
-
-    def _referring(
-        self, child: _Child, parent: Source, key: Key, deleted: TableEntry | None
-    ) -> _Page:
-        if child.referrers is None:
-            entry = CURRENT.get().get(child.source.table, key)
-            return _Page({} if entry is None else {key: entry})
-        target = parent.key(key)
-        if field := child.rule.target_field:
-            assert deleted is not None
-            target = unique_values([field], parent.value(deleted))[0]
-        if target is None:
-            return _Page({})
-        if not self._needs_rows(child) and (keys := child.referrers.keys(target)) is not None:
-            return _Page(dict.fromkeys(keys), is_exact=True)
-        rows = child.referrers.page(target)[0]
-        return _Page(dict(row for row in rows if child.referrers.refers(*row, target)))
-
-    def _rows_at(self, child: _Child, keys: list[Key]) -> _Rows:
-        """Count the rows under some keys as read, and read them if the action needs that."""
-        transaction, table = CURRENT.get(), child.source.table
-        if not self._needs_rows(child):
-            return dict.fromkeys(transaction.counted(table, keys))
-        entries = gather(partial(transaction.get, table, key) for key in paced(keys))
-        # A row that has just been deleted elsewhere will make the commit conflict.
-        return {key: entry for key, entry in zip(keys, entries, strict=True) if entry is not None}
-
-    def _needs_rows(self, child: _Child) -> bool:
-        """Return whether a foreign key's action needs more than the keys of the referring rows."""
-        assert child.source.slot is not None
-        if child.rule.sets_null or not child.source.slot.removes_unread:
-            return True
-        return any(below.rule.target_field for below in self._children[child.source.table])
-
-
-def _cleared(row: Value, path: Sequence[str]) -> Value:
-    row = looks_like_json(row) if type(row) is str else row
-    if not path or path[0] == "_value":
-        return None
-    return {**row, path[0]: _cleared(row[path[0]], path[1:])}

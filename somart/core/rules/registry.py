@@ -7,6 +7,7 @@ from typing import Any, Protocol
 
 from ..errors import BrokenRule
 from ..model.rule_spec import (
+    FOREIGN_KEY,
     INVARIANT,
     ONCE,
     RULE,
@@ -28,11 +29,11 @@ from ..txn.program import ProgramSpec, per_spec
 from ..txn.slots.slot import Slot
 from ..txn.transaction import Transaction, drive
 from ..values.slot_keys import unescaped
+from .cascades import Cascades
 from .condition import Condition
 from .constraint import Check, Constraint, Source
 from .incremental import Changes, IncrementalCheck, Violation
 from .proofs import unproved_rules
-from .references import Cascades
 from .state_rules import StateCheck
 from .status import Status, summaries
 from .type_check import JobCheck, TypeCheck
@@ -75,7 +76,7 @@ class Rules(LoopExtension):
         self.types: dict[Constraint, SlotSpec] = {}
         """The slots whose row types have constraints."""
         self._by_type: dict[TypeName, list[Constraint]] = {}
-        self._cascades: Cascades | None = None
+        self._cascades = Cascades()
         self._migrated = [
             ({decl.table for decl in _declarations(cell)}, cell.soma_migrations[-1].number)
             for cell in app.cells.values()
@@ -132,15 +133,11 @@ class Rules(LoopExtension):
                 self.at_commit += own
             if not rule.enforced:
                 self._unenforced += own
-        if rule.kind == RULE and rule.checked:
-            for sources in (*part.tables for part in parts):
-                if sources[0].slot is not None:
-                    sources[0].slot.has_deleted_rows_read = True
         if rule.shard_field:
             fields = self._shard_fields.setdefault(constraint.tables[0].name, {})
             fields[rule.shard_field] = constraint
-        if rule.cascades or rule.sets_null:
-            self._cascades, (child, parent) = self._cascades or Cascades(), parts[0].tables
+        if rule.kind == FOREIGN_KEY:
+            child, parent = parts[0].tables
             self._cascades.add(child[0], parent[0], rule)
 
     def _add_state_rule(self, rule: StateRule) -> tuple[str, StateCheck]:

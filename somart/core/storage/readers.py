@@ -3,7 +3,8 @@
 from collections.abc import Callable, Hashable, Iterable, Iterator, Mapping
 from typing import NamedTuple, Protocol
 
-from ..model.slot_properties import SlotRules
+from ..base import limits
+from ..model.slot_properties import SlotRules, is_history
 from .narrowing import Substrings
 from .rows import Item, Key, TableEntry
 from .table_writes import TableWrites
@@ -29,11 +30,24 @@ class TableHandle(Protocol):
     """Whether concurrent additions on several nodes are summed (see `IncrementEntry`)."""
     many: int
     on_many: Callable[[int], None]
-    """Gets the number of written keys after each write from `many` on. May raise SomaError."""
+    """Gets `TableWrites.direct` after each write from `many` keys on. May raise SomaError."""
 
     @property
     def durable(self) -> bool:
         """Whether its rows survive a restart."""
+
+
+def size_advice[T: TableHandle](writes: Mapping[T, TableWrites]) -> str:
+    """Return how a program can avoid a transaction with too many writes."""
+    cascaded = {table.name: len(pending.cascaded or ()) for table, pending in writes.items()}
+    direct = sum(pending.direct for table, pending in writes.items() if not is_history(table.name))
+    if sum(cascaded.values()) <= direct:
+        return limits.SMALLER_STEPS
+    name = max(cascaded, key=cascaded.__getitem__)  # a slot precedes the states of its rows
+    return (
+        f"a cascade deletes {cascaded[name]:,} rows of '{name}': delete those before their parent,"
+        " by `each 1000 key in keys { … }`"
+    )
 
 
 class KeyRange(NamedTuple):

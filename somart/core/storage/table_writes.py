@@ -31,13 +31,20 @@ class _Growth:
 class TableWrites:
     """The writes in `data`, which is changed only through these methods."""
 
-    __slots__ = ("_summaries", "data", "estimated_bytes", "sampled_at")
+    __slots__ = ("_summaries", "cascaded", "data", "estimated_bytes", "sampled_at")
 
     def __init__(self) -> None:
         self.data: Changed = {}
+        self.cascaded: set[Key] | None = None
+        """Those of its keys that a cascade has deleted."""
         self.estimated_bytes = self.sampled_at = 0
         """For a store that limits the size: its estimate, and the number of keys at that time."""
         self._summaries: dict[Index | None, ChangedEntries | _Growth] | None = None
+
+    @property
+    def direct(self) -> int:
+        """The number of keys that no cascade has deleted."""
+        return len(self.data) - len(self.cascaded or ())
 
     def put(self, key: Key, entry: TableEntry | None) -> None:
         """Add or replace the write of a key."""
@@ -45,8 +52,11 @@ class TableWrites:
         if self._summaries is not None:
             self._invalidate(key)
 
-    def erase(self, keys: Collection[Key]) -> None:
+    def erase(self, keys: Collection[Key], by_cascade: bool = False) -> None:
         """Add or replace the writes of some keys with deletions."""
+        if by_cascade:
+            self.cascaded = self.cascaded or set()
+            self.cascaded.update(keys)
         if self._summaries is None:
             self.data.update(dict.fromkeys(keys))
             return
@@ -56,6 +66,8 @@ class TableWrites:
     def discard(self, key: Key) -> None:
         """Remove the write of a key."""
         del self.data[key]
+        if self.cascaded:
+            self.cascaded.discard(key)
         if self._summaries is not None:
             self._invalidate(key)
 

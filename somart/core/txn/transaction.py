@@ -25,6 +25,7 @@ from ..storage.readers import header_of
 from ..storage.rows import Item, Key, TableEntry, distinct_rows
 from ..storage.table_writes import TableWrites
 lazy from ..storage.index_ranges import IndexRange
+lazy from .cascade_notes import CascadeNotes
 lazy from .event_hub import Event
 lazy from .eviction_cursor import EvictionCursor
 
@@ -248,7 +249,7 @@ class Transaction(Overlay[TableHandle]):
     * `trial`: it is a dry run, and will be rolled back. `unchecked`: no rules apply.
     * `only_enforced`: it is an operator's, and its commit checks only the `[enforced]` rules.
     * `aggregates`: what the running check of a rule has computed (see `enforced_rules.py`).
-    * `cascaded`: the table, foreign key and deleted key for which a cascade has left no referrer.
+    * `cascaded`: what its cascades know of the rows that they have deleted.
     * `final`: it has done something irrevocable.
     * `retryable`: it may be retried, so it can let others run while it waits.
     * `preemptible`: it is restarted if it computes for long (see `executor/time_slicer.py`).
@@ -343,7 +344,7 @@ class Transaction(Overlay[TableHandle]):
         self.trial = self.final = self.retryable = self.preemptible = False
         self.only_enforced = False
         self.aggregates: dict[object, list[Any]] | None = None
-        self.cascaded: set[tuple[TableHandle, str, Key]] | None = None
+        self.cascaded: CascadeNotes | None = None
         self.entity: str | None = None
         self.snapshot: Any = None
         self.is_fetched = self.has_exact_result = False
@@ -511,18 +512,18 @@ class Transaction(Overlay[TableHandle]):
             entry.revision = -self.epoch  # marks it as journaled since the last savepoint
         pending.put(key, entry)
         if len(pending.data) >= table.many:
-            table.on_many(len(pending.data))
+            table.on_many(pending.direct)
 
-    def erase(self, table: TableHandle, keys: Collection[Key]) -> None:
+    def erase(self, table: TableHandle, keys: Collection[Key], by_cascade: bool = False) -> None:
         """Buffer the deletions of any number of keys."""
         pending = self.writes.get(table)
         if pending is None:
             pending = self.writes[table] = TableWrites()
         if self.journaling:
             self.journal += [(pending, key, pending.data.get(key, _MISSING)) for key in keys]
-        pending.erase(keys)
-        if len(pending.data) >= table.many:
-            table.on_many(len(pending.data))
+        pending.erase(keys, by_cascade)
+        if len(pending.data) >= table.many and not by_cascade:
+            table.on_many(pending.direct)
 
     def sign(self, entry: TableEntry | None) -> None:
         """Sign a user in, or out if `entry` is None, once the handler succeeds.
@@ -557,12 +558,16 @@ class Transaction(Overlay[TableHandle]):
         if not self.marked:
             self.journaling = False
             self.journal.clear()
+            if self.cascaded is not None:
+                self.cascaded.journaled = 0
 
     def rollback(self, mark: Mark) -> None:
         """Undo the writes and events since `mark`, in time linear in their number."""
         journal = self.journal
         if len(journal) > mark[0]:
-            self.cursors = self.cascaded = None  # evictions and cascades may be undone
+            self.cursors = None  # evictions may be undone
+        if self.cascaded is not None and self.cascaded.journaled > mark[0]:
+            self.cascaded = None
         while len(journal) > mark[0]:
             pending, key, before = journal.pop()
             if before is _MISSING:
@@ -608,7 +613,7 @@ class ReadOnlyTransaction(Transaction):
         """Raise SomaError, because `[outside]` handlers cannot write."""
         raise type_error(_NO_WRITES)
 
-    def erase(self, table: TableHandle, keys: Collection[Key]) -> None:
+    def erase(self, table: TableHandle, keys: Collection[Key], by_cascade: bool = False) -> None:
         """Raise SomaError, because `[outside]` handlers cannot delete."""
         raise type_error(_NO_WRITES)
 

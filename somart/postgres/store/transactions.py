@@ -154,10 +154,10 @@ class EncodedChanges:
         is_nested = reader.plan is not None and reader.plan.nested
         if not is_nested and (ranges := deleted_ranges(reader.ranges.values(), table, changes)):
             self._deleted_ranges += ranges
-            keys = {*deleted.keys for deleted in ranges}
-            keys.remove(min(keys))  # one write remains, so the table counts as written everywhere
-            self._meter.add_deletions(keys)
-            changes = {key: entry for key, entry in changes.items() if key not in keys}
+            remaining = set(changes).difference(*(deleted.keys for deleted in ranges))
+            # One write remains, so that the table counts as written everywhere.
+            remaining.add(next(key for key in changes if key not in remaining))
+            changes = {key: changes[key] for key in sorted(remaining)}
         self.writes += map(self._meter.counted, _writes_of(reader, table, changes, self._version))
 
     def pass_to(self, member: Member) -> None:

@@ -124,7 +124,7 @@ class Machine:
         self.discard(name)
         return True
 
-    def discard(self, name: str) -> None:
+    def discard(self, name: str, by_cascade: bool = False) -> None:
         """Delete an entity like `forget`, whoever the caller is."""
         transaction = CURRENT.get()
         transaction.rows_read -= 1  # the handler has only written a row, as its bound says
@@ -132,9 +132,9 @@ class Machine:
             if self.workflow is not None:
                 self.workflow.forget(name)
             self.entities.forget(transaction, key)
-            transaction.write(self.table, key, None)
+            transaction.erase(self.table, [key], by_cascade)
             if self.since is not None:
-                transaction.write(self.since, arrival_key(name), None)
+                transaction.erase(self.since, [arrival_key(name)], by_cascade)
 
     def discard_expired(self, name: str) -> None:
         """Delete the entity of an expired row, whose history its successor must not continue."""

@@ -15,6 +15,7 @@ from ...storage.rows import Key, TableEntry
 from ...values.slot_keys import unescaped
 from ..loop_extension import LoopExtension, Stage
 from ..owner import Removal
+from ..preempt import paced
 from ..transaction import CURRENT, Transaction, fetched, notes_of, repeatable
 from .entity_state_machine import Machine
 
@@ -85,21 +86,24 @@ class RowStates:
         """End the states of the removed rows. Raises SomaError if a state would have no row."""
         removals: Mapping[str, Removal] = (transaction.policy_notes or {}).get(self, {})
         if removals and (pending := transaction.writes.get(self.table)):
-            gone = (key for key in removals if key in pending.data and pending.data[key] is None)
-            gather(partial(self._end, unescaped(key), removals[key]) for key in gone)
+            written, cascaded = pending.data, pending.cascaded or ()
+            gone = (key for key in paced(removals) if key in written and written[key] is None)
+            gather(
+                partial(self._end, unescaped(key), removals[key], key in cascaded) for key in gone
+            )
         if self.expires and not (transaction.cause and transaction.cause.moves_rows):
             for machine in self.machines:
                 if machine.workflow is None and (states := transaction.writes.get(machine.table)):
                     entities = [unescaped(key) for key, state in states.data.items() if state]
                     gather(partial(self._require_row, machine, entity) for entity in entities)
 
-    def _end(self, entity: str, removal: Removal) -> None:
+    def _end(self, entity: str, removal: Removal, by_cascade: bool) -> None:
         for machine in self.machines:
             if machine.workflow is not None:
                 machine.workflow.note_removal(entity, removal == "evicted")
                 if removal == "evicted" and machine.workflow.needs_state(entity):
                     continue
-            machine.discard(entity)
+            machine.discard(entity, by_cascade)
 
     def _require_row(self, machine: Machine, entity: str) -> None:
         """The state would count as expired at once, and allow the same transition again."""

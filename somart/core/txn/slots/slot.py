@@ -85,7 +85,7 @@ class Slot:
         self.cascade: Callable[[str, TableEntry], None] | None = None
         """Deletes or changes the rows whose foreign key refers to a deleted row."""
         self.has_deleted_rows_read = False
-        """Whether a rule or the audience of an event may read its rows after their deletion."""
+        """Whether the audience of an event may read its rows after their deletion."""
         # Counting conflicts with every insertion and deletion, so it is done only where needed.
         self._counts = any(_uses_slot_length(invariant) for _, invariant in self._invariants)
         self._indexes: Sequence[Any] = decl.indexes
@@ -532,18 +532,16 @@ class Slot:
         if self.history is not None or self.rules.retain is not None or self.has_deleted_rows_read:
             return False
         is_migrating = getattr(CURRENT.get().base, "converts", None)
-        if self._converts_reads or (is_migrating and is_migrating(self._table)):
-            return False
-        return self.policy is None or not self.policy.tracks_rows()
+        return not (self._converts_reads or (is_migrating and is_migrating(self._table)))
 
-    def remove(self, rows: Mapping[str, TableEntry | None]) -> None:
+    def remove(self, rows: Mapping[str, TableEntry | None], by_cascade: bool = False) -> None:
         """Delete the rows under some stored keys, as a part of `delete`. Raises SomaError."""
         transaction = CURRENT.get()
         for key, entry in rows.items():
             if entry is not None:
                 self._reject_if_retained(entry, key)
                 self._save_version(transaction, key, entry, None)
-        self._erase(self._table, rows, "deleted")
+        self._erase(self._table, rows, "deleted", by_cascade)
 
     def overwrite(self, key: str, value: Value) -> None:
         """Replace the row under a stored key whatever the policies say, as a part of `delete`."""
@@ -582,8 +580,10 @@ class Slot:
         """Return the slot's `unique` of exactly one field."""
         return self.unique[[*map(tuple, self._unique_fields)].index((field,))]
 
-    def _erase(self, table: TableHandle, keys: Collection[Key], removal: Removal) -> None:
-        CURRENT.get().erase(table, keys)
+    def _erase(
+        self, table: TableHandle, keys: Collection[Key], removal: Removal, by_cascade: bool = False
+    ) -> None:
+        CURRENT.get().erase(table, keys, by_cascade)
         if self.states is not None and table is self._table:
             self.states.end(keys, removal)
 

@@ -6,6 +6,7 @@ deletion as they do of another node's commit: when the database rejects their re
 """
 
 from collections.abc import Iterable
+from operator import itemgetter
 from typing import NamedTuple
 
 from ....core.base import limits
@@ -42,9 +43,11 @@ class DeletedRange(NamedTuple):
     wanted: IndexRange
     keys: frozenset[str]
 
-    def is_emptied_by(self, changes: Changed) -> bool:
-        """Return whether some changes delete all its rows, and put no other row into it."""
-        stored = {key: row for key, row in changes.items() if row is not None}
+    def is_emptied_by(self, changes: Changed, stored: Changed) -> bool:
+        """Return whether some changes delete all its rows, and put no other row into it.
+
+        `stored` has those of the changes that are not deletions.
+        """
         if not (self.keys <= changes.keys() and self.keys.isdisjoint(stored)):
             return False
         entries_of = self.wanted.index.entries
@@ -69,4 +72,5 @@ def deleted_ranges(
         if isinstance(read, KeySetRead) and read.request.table is table
         if len(keys := read.all_keys) > limits.POSTGRES_KEY_LOCKS
     ]
-    return [candidate for candidate in ranges if candidate.is_emptied_by(changes)]
+    stored: Changed = dict(filter(itemgetter(1), changes.items())) if ranges else {}
+    return [candidate for candidate in ranges if candidate.is_emptied_by(changes, stored)]

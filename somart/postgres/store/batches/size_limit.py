@@ -1,13 +1,14 @@
 """Rejects a transaction whose commit would exhaust the node's memory (design/postgres.md)."""
 
 import os
-from collections.abc import Collection, Iterable
+from collections.abc import Iterable
 from itertools import chain
 
 from ....core.base import limits
 from ....core.base.byte_sizes import EXAMPLE, bytes_of
 from ....core.errors import SomaError, too_large, type_error
 from ....core.model.slot_properties import is_history
+from ....core.storage.readers import size_advice
 from ....core.storage.rows import Key, TableEntry
 from ....core.storage.value_codec import encode
 from ....core.txn.transaction import CURRENT, Transaction
@@ -28,9 +29,9 @@ class SizeLimit:
             raise type_error(f"{VARIABLE} must be a size such as {EXAMPLE}")
         self.most = most
 
-    def error(self, rows: int) -> SomaError:
+    def error(self, rows: int, advice: str) -> SomaError:
         most = f"{self.most / 2**20:g} MiB"
-        return too_large(f"over {most} in its first {rows:,} rows", f"{most} ({VARIABLE})")
+        return too_large(f"over {most} in its first {rows:,} rows", f"{most} ({VARIABLE})", advice)
 
     def check_running(self, table: RemoteTable, count: int) -> None:
         """See `TableHandle.on_many`. A loop must fail before its own rows fill the memory."""
@@ -39,7 +40,7 @@ class SizeLimit:
         if pending is None or (added := count - pending.sampled_at) < SAMPLED_ROWS:
             return
         assert transaction is not None
-        if len(pending.data) == count and _is_limited(transaction) and not is_history(table.name):
+        if pending.direct == count and _is_limited(transaction) and not is_history(table.name):
             pending.sampled_at = count
             newest = next(reversed(pending.data.items()))
             pending.estimated_bytes += added * _pending_size(table, *newest)
@@ -52,8 +53,10 @@ class SizeLimit:
         for table, pending in transaction.writes.items():
             if isinstance(table, RemoteTable) and not is_history(table.name):
                 before = meter.size
-                for row in pending.data.items():
-                    meter.add(_pending_size(table, *row))
+                cascaded = pending.cascaded or ()  # only the commit knows if they go by range
+                for key, entry in pending.data.items():
+                    if entry is not None or key not in cascaded:
+                        meter.add(_pending_size(table, key, entry))
                 pending.estimated_bytes = meter.size - before
 
 
@@ -64,14 +67,13 @@ class SizeMeter:
         self._limit, self._transaction = limit, transaction
         self.size = self._rows = 0
 
-    def add(self, size: int, rows: int = 1) -> None:
+    def add(self, size: int) -> None:
+        """Add a row of some size."""
         self.size += size
-        self._rows += rows
+        self._rows += 1
         if self.size > self._limit.most and _is_limited(self._transaction):
-            raise self._limit.error(self._rows)
-
-    def add_deletions(self, keys: Collection[str]) -> None:
-        self.add(len(keys) * limits.POSTGRES_ROW_OVERHEAD + sum(map(len, keys)), len(keys))
+            assert isinstance(self._transaction, Transaction)
+            raise self._limit.error(self._rows, size_advice(self._transaction.writes))
 
     def counted(self, write: Write) -> Write:
         """Add a row. Entries that stay are neither computed nor sent, so they do not count."""
