@@ -8,9 +8,9 @@ read has changed since revision 7, and its node runs the handler again.
 """
 
 from collections import deque
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass, field
-from itertools import takewhile
+from itertools import groupby, repeat, takewhile
 from typing import Protocol
 
 import msgspec
@@ -59,6 +59,9 @@ class StateTables(Protocol):
 
     def write(self, name: str, key: Key, row: Row | None, revision: int) -> None:
         """Store a row, or delete the key if `row` is None."""
+
+    def delete_all(self, name: str, keys: list[Key]) -> None:
+        """Delete many keys."""
 
     def add_history(self, name: str, lines: str, mark: int) -> None:
         """Append lines to the histories of a table's entities. They never affect a decision."""
@@ -245,7 +248,8 @@ class ReplicatedState:
         writes: Iterable[tuple[str, Key, Row | None]] = proposal.writes
         if len(proposal.writes) > KEEPALIVE_ROWS:
             self.before_large_write({table for table, _, _ in writes})
-            writes = stream_with_keepalive(writes, self.send_keepalives)
+            others = self._apply_long_deletions(proposal, keys, shapes)
+            writes = stream_with_keepalive(others, self.send_keepalives)
         for table, key, row in writes:
             if key == APPENDED:
                 key = self._next_record(table)
@@ -259,6 +263,22 @@ class ReplicatedState:
         if isinstance(proposal, RangeProposal):
             while self._window_keys > WINDOW_KEYS and len(self.changes) > 1:
                 self.dropped.append(self._evict_oldest())
+
+    def _apply_long_deletions(
+        self, proposal: Proposal, keys: list[tuple[str, Key]], shapes: dict[str, None]
+    ) -> Iterator[tuple[str, Key, Row | None]]:
+        """Yield the writes in order, but apply each long run of deletions from a table at once."""
+        runs = groupby(proposal.writes, lambda write: (write[0], write[2] is None))
+        for (table, deletes), run in runs:
+            writes = list(run)
+            if not deletes or len(writes) <= KEEPALIVE_ROWS:
+                yield from writes
+                continue
+            deleted = [key for _, key, _ in writes]
+            keys += zip(repeat(table), deleted)
+            if any(self.tables.has(table, key) for key in deleted):
+                shapes[table] = None
+            self.tables.delete_all(table, deleted)
 
     def _next_record(self, log: str) -> Key:
         """Allocate the next record number of a log table.

@@ -149,6 +149,16 @@ class StrongTables:
         if storage is not None:
             self._rows[name, key] = storage.stored_form(table, key, entry, row)
 
+    def delete_all(self, name: str, keys: list[Key]) -> None:
+        """Do `write` for the deletions of many keys."""
+        table = self.tables.get(name) or self._unknown(name, isinstance(keys[0], int))
+        if table is None:
+            return
+        table.ready()
+        table.drop_all(keys, self._keepalive)
+        if self._durable_storage() is not None:
+            self._rows.update(dict.fromkeys((name, key) for key in keys))
+
     def add_history(self, name: str, lines: str, mark: int) -> None:
         """Add lines to the histories of a table's entities, if this build has its state machine."""
         table = self.tables.get(name)

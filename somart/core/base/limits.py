@@ -311,6 +311,9 @@ message of at most 64 MiB.
 SMALLER_STEPS = "write it in steps, by `each 1000 item in items { … }`"
 """The advice appended to the error for a transaction that is too large."""
 
+INLINE_COMMIT_ROWS = 10_000
+"""A larger commit is stored by a thread, however fast the disk is."""
+
 INLINE_COMMIT_SECONDS = 0.001
 """Commits faster than this run on the event loop, which is cheaper than a thread contending for the
 GIL. Slower commits run in a thread.

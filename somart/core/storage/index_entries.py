@@ -1,11 +1,12 @@
 """Index entries in memory: those of a whole table, and those of rows that hide stored ones."""
 
 from collections import Counter
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Set
 from dataclasses import replace
 from functools import partial, reduce
 from itertools import islice
 from operator import or_
+from typing import Any
 
 from sortedcontainers import SortedList  # type: ignore[import-untyped]
 
@@ -13,7 +14,7 @@ from .deleted_runs import deleted_runs
 from .fetching import gather
 from .index_questions import Listing
 from .index_ranges import IndexRange
-from .indexes import FIRST, flags_of, key_of
+from .indexes import FIRST, flags_of, key_of, keys_of
 from .rows import Key
 
 
@@ -21,22 +22,45 @@ class SortedEntries:
     """A set of entries. Markers are only counted."""
 
     def __init__(self) -> None:
-        self._sorted = SortedList()
+        self._unpurged = SortedList()
+        self._dropped: Set[Key] = frozenset()
+        """The deleted rows whose entries are still in `_unpurged`."""
         self._markers: Counter[int] = Counter()
+
+    @property
+    def _sorted(self) -> Any:
+        if self._dropped:
+            self.purge()
+        return self._unpurged
+
+    def drop_rows(self, keys: Set[Key]) -> None:
+        """Remove the entries of some rows without markers, in one pass before the next read."""
+        self.purge()
+        self._dropped = keys
+
+    def purge(self) -> bool:
+        """Finish `drop_rows`, and return whether there was anything to do."""
+        dropped, self._dropped = self._dropped, frozenset()
+        if dropped:
+            pairs = zip(self._unpurged, keys_of(self._unpurged), strict=True)
+            self._unpurged = SortedList([entry for entry, key in pairs if key not in dropped])
+        return bool(dropped)
 
     def replace(self, old: list[bytes], new: list[bytes]) -> None:
         """Replace the entries of one row."""
         if len(old) > 1 and (unchanged := set(old).intersection(new)):
             old = [entry for entry in old if entry not in unchanged]
             new = [entry for entry in new if entry not in unchanged]
+        if self._dropped and new and key_of(new[0]) in self._dropped:
+            self.purge()
         for entry in old:
             if entry >= FIRST:
-                self._sorted.remove(entry)
+                self._unpurged.remove(entry)
             else:
                 self._markers[flags_of(entry)] -= 1
         for entry in new:
             if entry >= FIRST:
-                self._sorted.add(entry)
+                self._unpurged.add(entry)
             else:
                 self._markers[flags_of(entry)] += 1
 

@@ -8,6 +8,8 @@ this engine for its local storage (`cluster/engine.py`).
 import time
 from collections.abc import Callable, Container, Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
+from itertools import repeat
+from operator import itemgetter
 from pathlib import Path
 from typing import Protocol, cast
 lazy from dataclasses import replace
@@ -472,9 +474,14 @@ class StandaloneEngine(StoreOf[Table, LocalReader]):
         for table, pending in transaction.writes.items():
             if (order := table.order) is not None:
                 ranks.update(((order, key), order.rank(key)) for key in pending.data)
-            is_bulk = len(pending.data) > limits.ROWS_PER_PAGE
-            changes = table.in_bulk(pending.data) if is_bulk else pending.data.items()
-            for key, entry in changes:
+            changes = pending.data
+            if len(changes) > limits.ROWS_PER_PAGE:
+                deleted = [key for key, entry in changes.items() if entry is None]
+                undo += zip(repeat(table), deleted, table.drop_all(deleted), repeat(None))
+                if table.beside is not None and table not in replicated:
+                    table.beside.add([*map(table.beside.ending, deleted)], self.commits.last + 1)
+                changes = dict(filter(itemgetter(1), changes.items()))
+            for key, entry in changes.items():
                 if entry is None:
                     undo.append((table, key, table.drop(key), None))
                     if table.beside is not None and table not in replicated:
@@ -512,6 +519,8 @@ class StandaloneEngine(StoreOf[Table, LocalReader]):
             if table.rules.persistent:
                 table.ticket = ticket
         commits.waiting.append(PendingCommit(ticket, changes, undo, take_back))
+        if len(changes) > limits.INLINE_COMMIT_ROWS:
+            commits.large = ticket
         # A table on disk pins these rows in memory, since the file still has their old values.
         if on_disk := cache.large:
             for name, key in changes:

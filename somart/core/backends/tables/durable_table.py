@@ -6,13 +6,14 @@ Slots with eviction are bounded and examine all their entries, so they always st
 
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import suppress
-from itertools import islice
+from functools import partial
+from itertools import batched, islice
 
 from ...base import limits
 from ...errors import SomaError
 from ...storage.rows import Key, TableEntry, is_reserved_key
-from ...storage.table_writes import Changed
 from ...storage.value_codec import encode
+from .indexes import TableIndex
 from .row_cache import RowCache, Unstored, size_of
 from .table import Loader, Table
 lazy from ...model.slot_properties import SlotRules
@@ -261,23 +262,23 @@ class StoredTable(Table):
         self._write(self._disk, key, None)
         return None
 
-    def in_bulk(self, changes: Changed) -> Iterator[tuple[Key, TableEntry | None]]:
-        """See `Table.in_bulk`. On disk, the deleted rows or their keys are read in batches."""
-        remaining = iter(super().in_bulk(changes))
-        while batch := list(islice(remaining, limits.KEYS_AT_ONCE)):
-            if (disk := self._disk) is not None:
-                read = disk.entries if self._needs_old_rows else disk.find_keys
-                with suppress(SomaError):  # see `_previous_entry`
-                    read([key for key, entry in batch if entry is None])
-            yield from batch
+    def _drop_page(self, keys: Sequence[Key]) -> Iterator[TableEntry | None]:
+        """On disk, the deleted rows or their keys are read in batches."""
+        if (disk := self._disk) is None:
+            yield from map(partial(Table.drop, self), keys)
+            return
+        for batch in batched(keys, limits.KEYS_AT_ONCE, strict=False):
+            with suppress(SomaError):  # see `_previous_entry`
+                (disk.entries if self._needs_old_rows else disk.find_keys)(batch)
+            yield from map(self.drop, batch)
 
     @property
     def _needs_old_rows(self) -> bool:
         """Whether a watcher may use previous entries. An index does only while it is in memory."""
-        indexes = () if self.indexes is None else self.indexes.values()
-        if len(self.watchers) > len(indexes):
-            return True
-        return any(index.has_entries_in_memory for index in indexes)
+        owners = (getattr(watcher, "__self__", None) for watcher in self.watchers)
+        return any(
+            not isinstance(owner, TableIndex) or owner.has_entries_in_memory for owner in owners
+        )
 
     def _previous_entry(self, disk: DiskTable, key: Key) -> TableEntry | None:
         """Return a key's previous entry for the watchers, even if it has expired.

@@ -5,7 +5,7 @@ table on disk has them in the database, which writes them together with the rows
 not stored yet are overlaid. An index is built a page at a time, and is used once it is complete.
 """
 
-from collections.abc import Callable, Collection, Iterable
+from collections.abc import Callable, Collection, Iterable, Set
 from typing import Any, Protocol
 
 from ...base import limits
@@ -20,6 +20,8 @@ from ...storage.rows import Key, TableEntry
 
 _SCAN_SPEEDUP = 8
 """How many times longer it takes to index a row in memory than to scan it."""
+_FILTER_SPEEDUP = 24
+"""How many times longer it takes to remove an entry than to pass it in a filter."""
 _ENTRY_BYTES = 80
 _FEW = 100
 """Up to this many entries are counted by reading them."""
@@ -187,15 +189,29 @@ class TableIndex[Indexed: IndexedTable]:
         except SomaError:  # the other table is corrupt, but the commit stands
             self.reset()
 
-    def before_deleting(self, keys: Collection[Key]) -> None:
-        """Remove the entries of many rows by range. Nothing else may happen before they go."""
-        if self._is_in_memory and self.index.has_one_entry and not self._memory.flags():
+    def before_deleting(self, keys: Set[Key]) -> bool:
+        """Remove the entries of many rows at once. Nothing else may happen before they go.
+
+        Returns whether the index needs to hear no more of them.
+        """
+        if self._recent is not None:
+            self._recent.stale.update(dict.fromkeys(keys))
+        if not self._is_in_memory or self._memory.flags():
+            return not (self.has_entries_in_memory or self.table.resident)
+        if len(keys) * _FILTER_SPEEDUP >= self.table.total():
+            self._memory.drop_rows(keys)
+            return True
+        if self.index.has_one_entry:
             remaining = set(keys)
             try:
                 self._memory.remove_runs(remaining, self.entries_of)
-                self._removed = set(keys) - remaining
             except SomaError:  # a row is corrupt, but the commit stands
                 self.reset()
+                return False
+            if not remaining:
+                return True
+            self._removed = set(keys) - remaining
+        return False
 
     # --- building ---------------------------------------------------------------------------------
 
@@ -236,6 +252,8 @@ class TableIndex[Indexed: IndexedTable]:
 
     def build_some(self) -> bool:
         """Index one more page of rows, which takes milliseconds. Returns whether more remain."""
+        if self._memory.purge():
+            return True
         if self.table.resident:
             try:
                 return not (self._is_in_memory or self.table.loading) and self._build_in_memory()
@@ -326,9 +344,9 @@ class TableIndexes[Indexed: IndexedTable](dict[str, TableIndex[Indexed]]):
         for one in self.values():
             one.written()
 
-    def before_deleting(self, keys: Collection[Key]) -> None:
-        for one in self.values():
-            one.before_deleting(keys)
+    def before_deleting(self, keys: Set[Key]) -> list[object]:
+        """Return the watchers that need to hear no more of these rows."""
+        return [index._changed for index in self.values() if index.before_deleting(keys)]
 
     def size_of_items(self, row: TableEntry) -> int:
         """Estimate the memory for the entries of a row's items, which can exceed the row's own."""

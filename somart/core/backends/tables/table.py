@@ -13,14 +13,13 @@ import sys
 from bisect import bisect_left, bisect_right, insort
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from heapq import heapify, heappop, heappush
-from itertools import compress, islice
+from itertools import batched, compress, islice
 from operator import attrgetter
 from typing import Any, Protocol
 
 from ...base import limits
 from ...model.slot_properties import PLAIN, SlotRules
 from ...storage.rows import Key, Move, TableEntry, is_reserved_key
-from ...storage.table_writes import Changed
 from .eviction import EvictionOrder
 lazy from .disk_table import RowStore
 lazy from .indexes import TableIndexes
@@ -119,6 +118,10 @@ class HistorySink(Protocol):
 
     def sweep(self, changes: StoredRows) -> None:
         """Add deletions of some expired rows to `changes`. Called periodically."""
+
+
+def _noop() -> None:
+    pass
 
 
 def _noop_counter(_count: int) -> None:
@@ -469,14 +472,30 @@ class Table:
             watcher(self, key, old, None)
         return old
 
-    def in_bulk(self, changes: Changed) -> Iterable[tuple[Key, TableEntry | None]]:
-        """Return many changes, prepared for a `put` or `drop` of each in turn."""
-        deleted = [key for key, entry in changes.items() if entry is None]
-        if len(deleted) > limits.ROWS_PER_PAGE:
+    def drop_all(
+        self, keys: list[Key], keep_alive: Callable[[], None] = _noop
+    ) -> list[TableEntry | None]:
+        """Return `drop` of each of many keys. `keep_alive` is called between pages of them."""
+        all_watchers = self.watchers
+        if len(keys) > limits.ROWS_PER_PAGE:
             self._sorted = None  # sorting again costs less than closing so many gaps
             if self.indexes is not None:
-                self.indexes.before_deleting(deleted)
-        return changes.items()
+                informed = self.indexes.before_deleting(frozenset(keys))
+                self.watchers = tuple(each for each in all_watchers if each not in informed)
+        silenced = [watcher for watcher in all_watchers if watcher not in self.watchers]
+        entries: list[TableEntry | None] = []
+        try:
+            for page in batched(keys, limits.ROWS_PER_PAGE, strict=False):
+                entries += self._drop_page(page)
+                keep_alive()
+        finally:
+            # A watcher may have removed itself meanwhile.
+            remaining = *silenced, *self.watchers
+            self.watchers = tuple(watcher for watcher in all_watchers if watcher in remaining)
+        return entries
+
+    def _drop_page(self, keys: Sequence[Key]) -> Iterable[TableEntry | None]:
+        return map(self.drop, keys)
 
     def _added(self, key: Key) -> None:
         self.shape += 1
