@@ -27,6 +27,7 @@ lazy from .api import (
     ManifestSpec,
     Mark,
     MigrationSpec,
+    PeriodSpec,
     PolicySpec,
     ProgramSpec,
     Prop,

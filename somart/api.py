@@ -38,7 +38,7 @@ from .core.model.program_spec import (
     TimerInfo,
     TransitionSpec,
 )
-from .core.model.rule_spec import RulePart, RuleRead, RuleSpec
+from .core.model.rule_spec import PeriodSpec, RulePart, RuleRead, RuleSpec
 from .core.model.workflow_spec import StepSpec, WorkflowSpec
 from .core.ops import fail, failed, succeeded
 from .core.txn import preempt

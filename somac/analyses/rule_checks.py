@@ -16,6 +16,7 @@ from ..resolve.code.bodies import Body, rule_body
 from ..resolve.data_flow.rule_aggregates import Balances, balances, has_only_links, may_add_floats
 from ..resolve.data_flow.rule_reads import Read, RuleReads, is_range, may_be_null, rule_parts
 from .field_changes import changing_write
+from .rule_periods import periods_of
 
 SCAN, UNCHECKED, PROVED = "scan", "unchecked", "proved"
 
@@ -24,7 +25,7 @@ class CommitCheck(Enum):
     """How a node checks a rule at commit."""
 
     CHEAP = auto()
-    """The check reads only the written rows, and rows that it finds by key or by reference."""
+    """The check reads only the written rows, and rows that it finds by key, reference or order."""
     SCAN = auto()
     """The check may read a whole slot, or all children of a parent."""
     BY_PROOF = auto()
@@ -176,6 +177,8 @@ def scans(program: Program, cell: n.Cell, rule: n.DataRule) -> Iterator[Obstacle
         return
     body = rule_body(cell, rule)
     for part in rule_parts(program, body):
+        if periods_of(program, body, part):
+            continue
         yield from _ranges(program, body, part)
         subjects = [read for read in part.reads if read.rows != "any"]
         for read in part.reads:

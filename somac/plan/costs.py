@@ -12,6 +12,7 @@ from somart.core.model.query_plan import Access, Layout, Plan, equality_ranges, 
 
 from ..analyses.file_uses import file_uses
 from ..analyses.rule_checks import is_checked_by_change, parts_reading
+from ..analyses.rule_periods import periods_of
 from ..frontend import nodes as n
 from ..frontend.ast_walk import children
 from ..frontend.base.limits import COSTED_CALLS
@@ -52,6 +53,9 @@ NO_RANGE = "selects no index"
 CHOSEN = "which the client chooses"
 ENTRIES = "the index entries"
 UNTIL_FULL = "until the page is full"
+_NEIGHBOUR_READS = 16
+"""Three pages of two rows, and the lookups of those rows by a filter."""
+
 _FREE = Cost()
 _BOOKKEEPING = {
     Effect.READ_STATE: 1,
@@ -477,6 +481,10 @@ class _CallCost:
 
     def _rule_part(self, body: Body, part: RuleReads, reads: list[Read], write: Operation) -> Cost:
         program = self._code.program
+        if periods_of(program, body, part):
+            text = f'if rule "{body.name}" holds, and applies to the rows next to the written one'
+            assumed = Cause(Growth.BOUNDED, text, write.node.span, is_accepted=True)
+            return Cost(Bound.of(_NEIGHBOUR_READS), Bound.of(4)) + Cost(causes=(assumed,))
         if is_checked_by_change(program, body, part):
             lookups = Bound.of(4 * len(part.reads))  # for two parents, before and after the write
             text = f'if rule "{body.name}" holds, and a new parent has few children'

@@ -2,6 +2,7 @@
 
 from somart.core.model.query import Columns
 
+from ..analyses.rule_periods import Periods
 from ..frontend import nodes as n
 from ..frontend.expansion.builtin_types import formatted_types, tuple_key
 from ..resolve.code.name_resolution import FoundSlot
@@ -23,6 +24,25 @@ def referring_columns(code: Code, read: Read) -> tuple[FoundSlot, Columns] | Non
             return None
         columns.append(finder.column(path))
     return slot, (*columns, *further_columns(code, read).values())
+
+
+def period_columns(code: Code, periods: Periods) -> tuple[FoundSlot, list[Columns]]:
+    """Return the slot of a rule against overlaps, and the columns that order its groups.
+
+    The second order is that of the identities, unless those are the keys.
+    """
+    read = periods.partners
+    assert isinstance(read.member, n.Slot)
+    slot = read.cell, read.member
+
+    def column(member: str | int) -> str:
+        finder = ColumnFinder(code, Source(slot, "values" if isinstance(member, str) else "keys"))
+        path = _path(finder, Origin(steps=(member,)))
+        assert path is not None
+        return finder.column(path)
+
+    orders = (member for member in (periods.start, periods.identity) if member is not None)
+    return slot, [(*map(column, periods.group), column(member)) for member in orders]
 
 
 def further_columns(code: Code, read: Read) -> dict[str, str]:

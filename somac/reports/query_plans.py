@@ -259,7 +259,8 @@ def _slot_indexes(program: Program, line: Line | None) -> Iterator[str]:
                     for body, part in checked_parts(program)
                     if id(body.root) not in tenant_code(program)
                     for read in part.reads
-                    if referring.get(read) == index and read.parent and read.parent.member is slot
+                    if (referring.get(read) == index and read.parent and read.parent.member is slot)
+                    or (read.member is slot and index in plans_of(program).periods.get(read, ()))
                 )
                 used_by = ", ".join(dict.fromkeys((*users, *rules))) or "no handler yet"
                 lines.append(f"has an index on {_index_text(index)}, used by {used_by}")

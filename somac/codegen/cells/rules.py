@@ -13,12 +13,14 @@ from somart.core.model.rule_spec import (
     INVARIANT,
     RULE,
     TENANT_REFERENCE,
+    PeriodSpec,
     RulePart,
     RuleRead,
     RuleSpec,
 )
 
 from ...analyses.rule_checks import is_checked, is_checked_by_change
+from ...analyses.rule_periods import periods_of
 from ...compiled_program import Purpose
 from ...frontend import nodes as n
 from ...frontend.ast_walk import children, walk
@@ -145,6 +147,25 @@ class RuleLowering:
             measure=self._measure(routine, part),
             change=self._change(routine, part, sums) if sums else "",
             shares_aggregates=bool(self._aggregates(routine, part)),
+            periods=self._periods(routine, part),
+        )
+
+    def _periods(self, routine: Routine, part: RuleReads) -> PeriodSpec | None:
+        periods = periods_of(self._program, routine.source, part)
+        indexes = periods and plans_for(self._program, self._cell).periods.get(periods.partners)
+        if not (periods and indexes):
+            return None
+        exempts = ""
+        if periods.has_filter:
+            exempts = self._method(routine, part, periods.partners, assumed=periods.pair_tests)
+        return PeriodSpec(
+            str(indexes[0]),
+            len(periods.group),
+            periods.end,
+            periods.includes_end,
+            periods.is_open_ended,
+            by_identity=str(indexes[1]) if indexes[1:] else "",
+            exempts=exempts,
         )
 
     def _read(self, routine: Routine, part: RuleReads, read: Read) -> RuleRead:
@@ -230,10 +251,12 @@ class RuleLowering:
         part: RuleReads,
         partners: Read | None = None,
         tests: Sequence[RequiredTest] = (),
+        assumed: Mapping[int, bool] = frozendict(),
     ) -> str:
         """Add a method that evaluates a part, and return its name.
 
         It takes the result of the read `partners` as a parameter, and a probe for the `tests`.
+        The nodes with the ids in `assumed` are replaced by constants.
         """
         planned, stages = pipelines_of(self._program).of(routine.source), {*map(id, part.stages)}
         if partners and partners.quantifier:
@@ -249,6 +272,8 @@ class RuleLowering:
         )
         lowering = ConditionLowering(self._module, routine, CodeWriter(part.node.span), instance)
         lowering.aggregates = self._aggregates(routine, part)
+        for node, truth in assumed.items():
+            lowering.substitutes[node] = _parameter(str(truth), k.BOOL)
         params = []
         if partners:
             lowering.substitutes[id(partners.node)] = _parameter(_PARTNERS, k.LIST)
@@ -323,7 +348,7 @@ def _parameter(name: str, kind: str) -> PyExpr:
 def spec_text(module: ModuleContext, value: Any) -> str:
     """Return a declaration as Python, without the fields that have their defaults."""
     text = partial(spec_text, module)
-    if not isinstance(value, RuleSpec | RulePart | RuleRead | PolicySpec):
+    if not isinstance(value, RuleSpec | RulePart | RuleRead | PeriodSpec | PolicySpec):
         return tuple_of([*map(text, value)]) if type(value) is tuple else literal(value)
     defaults = value._field_defaults
     args = (

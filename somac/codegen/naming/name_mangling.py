@@ -28,6 +28,7 @@ RUNTIME_NAMES = frozenset(
         "MigrationSpec",
         "ConversionSpec",
         "PolicySpec",
+        "PeriodSpec",
         "RulePart",
         "RuleRead",
         "RuleSpec",

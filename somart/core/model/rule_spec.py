@@ -46,6 +46,24 @@ class RuleRead(NamedTuple):
     guards: tuple[str, ...] = ()
 
 
+class PeriodSpec(NamedTuple):
+    """A part that only forbids two rows of a group to overlap.
+
+    The index `by_start` begins with the `grouped` columns of the group, and then has the start.
+    Rows may overlap if they agree in the column after the group in `by_identity`, if it has that.
+    An `end` of `()` is infinite if it `is_open_ended`. The method `exempts` takes two Lists with
+    one row, like a `pair_method`, and returns true if the rule does not apply to the row.
+    """
+
+    by_start: str
+    grouped: int
+    end: str
+    includes_end: bool = False
+    is_open_ended: bool = False
+    by_identity: str = ""
+    exempts: str = ""
+
+
 class RulePart(NamedTuple):
     """A condition that must hold for each id. `method` takes the parameters of its rule.
 
@@ -66,12 +84,14 @@ class RulePart(NamedTuple):
     measure: str = ""
     change: str = ""
     shares_aggregates: bool = False
+    periods: PeriodSpec | None = None
 
     @property
     def methods(self) -> list[str]:
         """All the methods that a check may call."""
         pairs = (method for x in self.reads for method in (x.pair_method, x.pair_measure))
-        return list(filter(None, (self.method, self.measure, self.change, *pairs)))
+        exempts = self.periods.exempts if self.periods else ""
+        return list(filter(None, (self.method, self.measure, self.change, exempts, *pairs)))
 
 
 class RuleSpec(NamedTuple):

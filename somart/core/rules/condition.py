@@ -1,12 +1,14 @@
 """Evaluates one part of a rule or an invariant for an id."""
 
 from collections.abc import Mapping, Sequence
+from contextlib import suppress
 from inspect import isawaitable
 from typing import Any
 
 from .. import ops
 from ..errors import FAILURES, REQUIRE_FAILED, TYPE, as_soma_error
 from ..model.rule_spec import ANYWHERE, BY_KEY, CHANGES, INVARIANT, RulePart, RuleRead, RuleSpec
+from ..storage.index_ranges import IndexUnusable
 from ..storage.interface import KeyRange
 from ..storage.rows import Key, TableEntry
 from ..txn.cell import Cell
@@ -15,6 +17,7 @@ from ..values import Value, equal, text
 from ..values.slot_keys import escaped, unescaped
 from .constraint import Check, Source
 from .probe import Probe, WrittenRows
+lazy from .periods import Periods
 
 UNUSED_ID = "\0"
 """Stands for all ids that occur nowhere in the data, for which a rule has the same value."""
@@ -47,6 +50,7 @@ class Condition(Check):
         """Whether it speaks only of the rows of its first read, and not of every id."""
         listed = self.tables[0] if self.is_per_row else (source for _, source in self.roots)
         self.sources = [] if part.over == CHANGES else list(dict.fromkeys(listed))
+        self.periods = part.periods and Periods(self.tables[0][0], part.periods, self._applies)
 
     def id_of(self, read: RuleRead, source: Source, key: Key, entry: TableEntry | None) -> Id:
         """Return the id that a row belongs to. One without the field makes all ids fail."""
@@ -58,6 +62,9 @@ class Condition(Check):
             return UNUSED_ID
 
     async def problem(self, source: Source, key: Key, entry: TableEntry) -> str:
+        if self.periods is not None:
+            with suppress(IndexUnusable):
+                return "is false" if await self.periods.has_overlap(key, entry) else ""
         if self.part.over:
             return await self._outcome([self._item(source, key, entry)])
         reads = (
@@ -118,6 +125,23 @@ class Condition(Check):
             probe.finish(False)
         return probe
 
+    async def _applies(self, key: Key, entry: TableEntry) -> bool:
+        """Return whether the rule about periods applies to a row. Raises IndexUnusable."""
+        assert self.part.periods is not None
+        if not (method := self.part.periods.exempts):
+            return True
+        source = self.tables[0][0]
+        own = self._item(source, key, entry)
+        read = next(read for read in self.part.reads if read.pair_method)
+        try:
+            return (
+                await self._call(method, ([own], [partner_of(read, source, key, entry)]))
+                is not True
+            )
+        except FAILURES as error:
+            _message_of(error)
+            raise IndexUnusable from None  # the rule itself reports the error, if it meets it
+
     def _arguments(self, one: Id) -> tuple[Value, ...]:
         if self.part.over:
             source = self.sources[isinstance(one, tuple)]
@@ -154,6 +178,11 @@ def field_of(read: RuleRead, source: Source, key: Key, entry: TableEntry) -> Val
         return ops.index(source.key(key), read.key_part)
     row = source.value(entry)
     return ops.field(row, read.field) if read.field else row
+
+
+def partner_of(read: RuleRead, source: Source, key: Key, entry: TableEntry) -> Value:
+    """Return a row as an item of a second range."""
+    return source.key(key) if read.items == "keys" else source.value(entry)
 
 
 def _message_of(error: Exception) -> str:

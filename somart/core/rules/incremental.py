@@ -34,16 +34,18 @@ from ..model.rule_spec import (
     RuleSpec,
 )
 from ..storage.fetching import gather
+from ..storage.index_ranges import IndexUnusable
 from ..storage.interface import TableHandle
 from ..storage.rows import Key, TableEntry, is_reserved_key
 from ..storage.value_codec import encode
 from ..txn.transaction import CURRENT, drive, fetched
 from ..values import Value, text
 from ..values.slot_keys import escaped
-from .condition import UNUSED_ID, Condition, Id, field_of
+from .condition import UNUSED_ID, Condition, Id, field_of, partner_of
 from .constraint import Source, for_all, sharing_aggregates
 from .probe import Probe, WrittenRows
 from .references import Referrers, link_of
+lazy from .periods import Periods
 
 Changes = Mapping[TableHandle, Collection[Key]]
 Row = tuple[Key, TableEntry | None]
@@ -119,6 +121,10 @@ class IncrementalCheck:
             if any(await for_all(self._condition.change_problem, list(written))):
                 raise _violation(self._condition.rule)
             return
+        if self._condition.periods is not None and not self._is_suspect:
+            with suppress(IndexUnusable):
+                await self._test_neighbours(self._condition.periods)
+                return
         rule = self._condition.rule
         slot = self._condition.tables[0][0].slot if rule.kind == FOREIGN_KEY else None
         guard = slot.references.get(rule.name) if slot else None
@@ -131,6 +137,17 @@ class IncrementalCheck:
             return
         with sharing_aggregates():
             await self._follow_changes()
+
+    async def _test_neighbours(self, periods: Periods) -> None:
+        """Test a rule against overlaps that the stored rows satisfy. Raises IndexUnusable."""
+        source = self._condition.tables[0][0]
+
+        async def test(key: Key) -> None:
+            entry = self._transaction.writes[source.table].data[key]
+            if entry is not None and await periods.has_overlap(key, entry):
+                raise _violation(self._condition.rule)
+
+        await for_all(test, list(self._relevant_keys(0, source)))
 
     async def _follow_changes(self) -> None:
         for at, sources in enumerate(self._condition.tables):
@@ -335,7 +352,7 @@ class IncrementalCheck:
         """
         read, written = self._reads[at], self._transaction.writes[source.table].data
         new = {key: entry for key, _ in rows if (entry := written[key]) is not None}
-        partners = [_partner(read, source, key, entry) for key, entry in new.items()]
+        partners = [partner_of(read, source, key, entry) for key, entry in new.items()]
 
         async def test_conflicting(ids: Iterable[Id]) -> None:
             untested = [one for one in ids if one not in self._tested]
@@ -427,12 +444,12 @@ class IncrementalCheck:
     async def _conflict(
         self, read: RuleRead, source: Source, key: Key, entry: TableEntry, one: Id
     ) -> str:
-        return await self._condition.pair_problem(read, [_partner(read, source, key, entry)], one)
+        return await self._condition.pair_problem(read, [partner_of(read, source, key, entry)], one)
 
     async def _pair_probe(
         self, read: RuleRead, source: Source, key: Key, entry: TableEntry, one: Id
     ) -> Probe:
-        partners = [_partner(read, source, key, entry)]
+        partners = [partner_of(read, source, key, entry)]
         return await self._condition.probe(read.pair_measure, {}, one, partners)
 
     async def _growing_ids(self) -> set[Id]:
@@ -510,10 +527,6 @@ def _used(read: RuleRead, source: Source, entry: TableEntry | None) -> object:
 def _without_guards(read: RuleRead) -> RuleRead:
     """Return a read that does not use the fields that only decide whether its rule applies."""
     return read._replace(uses=read.uses and tuple(x for x in read.uses if x not in read.guards))
-
-
-def _partner(read: RuleRead, source: Source, key: Key, entry: TableEntry) -> Value:
-    return source.key(key) if read.items == "keys" else source.value(entry)
 
 
 def _changes_parent(

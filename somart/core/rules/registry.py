@@ -273,8 +273,11 @@ class Rules(LoopExtension):
         for constraint, condition in self._unenforced:
             if changes.keys().isdisjoint(constraint.tables):
                 continue
-            try:  # Handlers may have violated the rule since it was validated.
-                await IncrementalCheck(condition, changes, is_suspect=True).run()
+            # Handlers may have violated the rule since it was validated, unless commits check it.
+            is_kept = condition.periods is not None and condition.rule.checked
+            is_suspect = constraint.is_suspect or not is_kept
+            try:
+                await IncrementalCheck(condition, changes, is_suspect).run()
             except Violation:
                 raise Violation(condition.rule.kind, constraint.title, advice) from None
         for title, check in self._state_checks.items():
