@@ -160,19 +160,25 @@ class Cascades:
                 cascade.note(foreign_key, _Children(parents, rows, is_exact=True))
 
     def _children(self, foreign_key: _ForeignKey, parents: _Rows) -> _Children:
-        keys, referrers = list(parents), foreign_key.referrers
-        needs_rows = self._needs_rows(foreign_key)
-        if referrers is not None and not foreign_key.rule.target_field:
-            if not needs_rows and (listed := _listed_keys(foreign_key, keys)) is not None:
-                CURRENT.get().count_row(foreign_key.child.table)
+        child, parent, referrers, rule = foreign_key
+        keys, needs_rows = list(parents), self._needs_rows(foreign_key)
+        is_listable = referrers is not None and not rule.target_field
+        if is_listable and not needs_rows:
+            if (listed := _listed_keys(foreign_key, keys)) is not None:
+                CURRENT.get().count_row(child.table)
                 return _Children(keys, dict.fromkeys(walked(listed)), is_exact=True)
-            if needs_rows and len(keys) > limits.POSTGRES_KEY_LOCKS:
-                listed = referrers.keys_of_any(list(map(foreign_key.parent.key, walked(keys))))
-                if listed is not None:
-                    return _Children(keys, _rows_at(foreign_key.child, listed), is_exact=True)
+        elif is_listable and len(keys) > limits.POSTGRES_KEY_LOCKS:
+            assert referrers is not None
+            if (listed := referrers.keys_of_any(list(map(parent.key, walked(keys))))) is not None:
+                return _Children(keys, _rows_at(child, listed), is_exact=True)
         referring = partial(_referring, foreign_key, needs_rows)
-        pages = gather(partial(referring, *parent) for parent in walked(parents.items()))
-        return _Children(keys, {**page for page in walked(pages)})
+        pages = gather(partial(referring, *row) for row in walked(parents.items()))
+        rows = dict(*walked(page.items()) for page in pages)
+        if is_listable and not rule.sets_null and len(rows) > limits.POSTGRES_KEY_LOCKS:
+            # A database deletes a range whose keys were read, and rules need not read it again.
+            listed = _listed_keys(foreign_key, keys)
+            return _Children(keys, rows, is_exact=listed is not None and len(listed) == len(rows))
+        return _Children(keys, rows)
 
     def _needs_rows(self, foreign_key: _ForeignKey) -> bool:
         """Return whether a foreign key's action needs more than the keys of the referring rows."""

@@ -157,6 +157,9 @@ class EncodedChanges:
             remaining = set(changes).difference(*(deleted.keys for deleted in ranges))
             # One write remains, so that the table counts as written everywhere.
             remaining.add(next(key for key in changes if key not in remaining))
+            if table.rules.versioned:  # each leaves a version, which the node holds and sends
+                count = len(changes) - len(remaining)
+                self._meter.add(count * limits.POSTGRES_ROW_OVERHEAD, count)
             changes = {key: changes[key] for key in sorted(remaining)}
         self.writes += map(self._meter.counted, _writes_of(reader, table, changes, self._version))
 

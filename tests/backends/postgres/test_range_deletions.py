@@ -228,13 +228,49 @@ def test_it_waits_for_a_writer_on_another_node(database_url, monkeypatch):
     run(test)
 
 
-def test_its_rows_count_towards_the_size_limit(database_url, monkeypatch):
+@pytest.mark.parametrize("options", ["", "retain(1ms),"])
+def test_its_rows_do_not_count_towards_the_size_limit(database_url, monkeypatch, options):
+    board = BOARD.replace("Task> [", f"Task> [{options}")
+
     async def test():
-        async with node(database_url, BOARD, TYPES) as one:
+        async with node(database_url, board, TYPES) as one:
             await fill(one)
         monkeypatch.setenv("SOMA_TRANSACTION_SIZE", "0.25MiB")
-        async with node(database_url, BOARD, TYPES) as one:
-            with pytest.raises(SomaError, match="SOMA_TRANSACTION_SIZE"):
+        async with node(database_url, board, TYPES) as one:
+            await one("remove", 1000)
+            assert sql(database_url, STORED) == [(3, 3, 3)]
+
+    run(test)
+
+
+def test_the_few_children_of_each_of_some_rows_go_by_range_too(database_url, monkeypatch):
+    more = """on annotate_often(task: Int) {
+        for id in range(task * 1000, task * 1000 + 300) { notes.set(id, { task }) }
+    }"""
+
+    async def test():
+        async with node(database_url, BOARD + more, TYPES) as one:
+            await one("fill", 1, 3)
+            for task in 1, 2, 3:
+                await one("annotate_often", task)
+        monkeypatch.setenv("SOMA_TRANSACTION_SIZE", "0.25MiB")
+        async with node(database_url, BOARD + more, TYPES) as one:
+            await one("remove", 1)
+            assert await one("annotated") == []
+
+    run(test)
+
+
+def test_versioned_rows_count_towards_the_size_limit(database_url, monkeypatch):
+    board = BOARD.replace("Task> [", "Task> [versioned,")
+    message = f"SOMA_TRANSACTION_SIZE.*a cascade deletes {TASKS} rows of 'Shop.tasks'.*`each"
+
+    async def test():
+        async with node(database_url, board, TYPES) as one:
+            await fill(one)
+        monkeypatch.setenv("SOMA_TRANSACTION_SIZE", "0.25MiB")
+        async with node(database_url, board, TYPES) as one:
+            with pytest.raises(SomaError, match=message):
                 await one("remove", 1000)
             assert await one("size") == TASKS + 3
 

@@ -67,10 +67,9 @@ class SizeMeter:
         self._limit, self._transaction = limit, transaction
         self.size = self._rows = 0
 
-    def add(self, size: int) -> None:
-        """Add a row of some size."""
+    def add(self, size: int, rows: int = 1) -> None:
         self.size += size
-        self._rows += 1
+        self._rows += rows
         if self.size > self._limit.most and _is_limited(self._transaction):
             assert isinstance(self._transaction, Transaction)
             raise self._limit.error(self._rows, size_advice(self._transaction.writes))
