@@ -197,7 +197,8 @@ class _Violation:
         missing = None
         if isinstance(node, n.Binary) and node.op in ("&&", "||"):
             absence = self._comparison(node.left, truth)
-            if absence is None or absence[1] != "==" or node.left.right != n.Unit():
+            has_unit = isinstance(node.left, n.Binary) and node.left.right == n.Unit()
+            if absence is None or absence[1] != "==" or not has_unit:
                 return None
             missing, node = absence[0], node.right
             if missing is None:

@@ -1171,7 +1171,7 @@ RULE_FIRST_ROWS = 8
 """The first page of the rows that a rule checks. Each may cost a query."""
 
 CASCADE_PAGE_KEYS = 5_000
-"""The keys that a cascade lists between two polls, which takes a few milliseconds."""
+"""The keys of a cascade that a node lists, or drops from its cache, in one step."""
 
 RULE_PAIRED_ROWS = 32
 """The changed rows that a rule compares with each partner, before it queries their groups."""

@@ -234,12 +234,12 @@ class IncrementalCheck:
     async def _follow_cascaded(self, at: int, targets: list[Value]) -> None:
         """Test the remaining ids for which a read selects rows by one of these values."""
         read = self._reads[at]
-        if read.parent is None:
+        if (parent := read.parent) is None:
             await self.test(map(text, walked(targets)))
             return
         if read.further_fields:  # their values are unknown, so they match any parent
             read, targets = read._replace(components=(0,)), [[target] for target in targets]
-        await self._follow_references(read, read.parent, targets, self.test)
+        await self._follow_references(read, parent, targets, self.test)
 
     # --- tests ------------------------------------------------------------------------------------
 

@@ -5,7 +5,7 @@ pair between them overlaps. So the check of the written rows is exact if the sto
 and the check of all rows finds a violation if there is any.
 """
 
-from collections.abc import AsyncIterator, Awaitable, Callable
+from collections.abc import AsyncGenerator, Awaitable, Callable
 from contextlib import aclosing
 from typing import NamedTuple
 
@@ -112,7 +112,7 @@ class Periods:
         precedes = ops.le if self._spec.includes_end else ops.lt
         return second.end is None or precedes(first.start, second.end) is True
 
-    async def _walk(self, rest: IndexRange, backwards: bool = False) -> AsyncIterator[_Period]:
+    async def _walk(self, rest: IndexRange, backwards: bool = False) -> AsyncGenerator[_Period]:
         """Yield the rows of a range, in growing pages. Raises IndexUnusable."""
         size = _FIRST_PAGE
         while True:

@@ -6,7 +6,6 @@ Slots with eviction are bounded and examine all their entries, so they always st
 
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import suppress
-from functools import partial
 from itertools import batched, islice
 
 from ...base import limits
@@ -265,7 +264,7 @@ class StoredTable(Table):
     def _drop_page(self, keys: Sequence[Key]) -> Iterator[TableEntry | None]:
         """On disk, the deleted rows or their keys are read in batches."""
         if (disk := self._disk) is None:
-            yield from map(partial(Table.drop, self), keys)
+            yield from super()._drop_page(keys)
             return
         for batch in batched(keys, limits.KEYS_AT_ONCE, strict=False):
             with suppress(SomaError):  # see `_previous_entry`

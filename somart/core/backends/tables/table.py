@@ -13,7 +13,7 @@ import sys
 from bisect import bisect_left, bisect_right, insort
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from heapq import heapify, heappop, heappush
-from itertools import batched, compress, islice
+from itertools import batched, compress, islice, repeat
 from operator import attrgetter
 from typing import Any, Protocol
 
@@ -495,7 +495,14 @@ class Table:
         return entries
 
     def _drop_page(self, keys: Sequence[Key]) -> Iterable[TableEntry | None]:
-        return map(self.drop, keys)
+        is_watched = self.watchers or self.observer is not None or self.state_counts is not None
+        if is_watched or self.order is not None or self._sorted is not None or self._hidden:
+            return map(self.drop, keys)
+        entries = list(map(self._entries.pop, keys, repeat(None)))
+        if any(entries):
+            self.version += len(keys)
+            self.shape += 1
+        return entries
 
     def _added(self, key: Key) -> None:
         self.shape += 1
