@@ -2,6 +2,8 @@
 
 from collections.abc import Iterable, Mapping, Sequence
 
+from msgspec.msgpack import encode
+
 from ...core.backends.tables.log_tables import NEW_RECORDS
 from ...core.backends.tables.read_set import ReadSet
 from ...core.backends.tables.table import Table
@@ -108,17 +110,23 @@ class PendingTransaction:
         """List the strong reads. A range that cannot be listed counts as a read of its tables."""
         reads = self.reads
         remaining_keys = limits.SPAN_KEYS
+        # A large cascade outlasts its node's turn. With whole tables, it would never win.
+        has_cascade = any(pending.cascaded for pending in self.writes.values())
+        spare_bytes = limits.CASCADE_SPAN_BYTES if has_cascade else 0
         for part in reads.parts:
             if not (strong := [table for table in part.tables if table.strong]):
                 continue
             span = part.span()
-            fits = len(self.spans) < limits.SPANS and len(strong) == len(part.tables)
-            if span and fits and len(span.seen) <= remaining_keys and _has_small_bounds(span):
-                self.spans.append(span)
-                remaining_keys -= len(span.seen)
-            else:
-                for table in strong:
-                    reads.add_table(table, span is None or span.values)
+            if span and len(strong) == len(part.tables) and _has_small_bounds(span):
+                if len(self.spans) < limits.SPANS and len(span.seen) <= remaining_keys:
+                    self.spans.append(span)
+                    remaining_keys -= len(span.seen)
+                    continue
+                if spare_bytes > 0 and (spare_bytes := spare_bytes - len(encode(span))) > 0:
+                    self.spans.append(span)
+                    continue
+            for table in strong:
+                reads.add_table(table, span is None or span.values)
         self.keys = {(table.name, key): None for table, key in reads.keys if table.strong}
         if reads.shapes:
             self.shapes = tuple(table.name for table in reads.shapes if table.strong)

@@ -284,6 +284,9 @@ SPAN_KEYS = 1_000
 transaction that reads more counts as having read whole tables, which keeps proposals small.
 """
 
+CASCADE_SPAN_BYTES = 5 * 1024 * 1024
+"""The room for further ranges in a transaction with a cascade: half of `STRONG_BYTES`."""
+
 SPAN_CHANGES = 2_000
 """Maximum rows written while a proposal was in flight that each replica checks against its ranges.
 With more, the transaction runs again. The value must be the same on all replicas.

@@ -104,9 +104,11 @@ class Referrers:
             return self._key_set(wanted) if is_long else keys_of(entries)
         keys: list[Key] = []
         while True:
-            entries = self._entries(wanted, limits.CASCADE_PAGE_KEYS)
+            # The pages grow, because too many would count as a read of the whole table.
+            size = max(limits.CASCADE_PAGE_KEYS, len(keys) // 8)
+            entries = self._entries(wanted, size)
             keys += keys_of(walked(entries))
-            if len(entries) < limits.CASCADE_PAGE_KEYS:
+            if len(entries) < size:
                 return keys
             wanted = wanted._replace(low=entries[-1] + b"\0")
 

@@ -6,11 +6,15 @@ import pytest
 import trio
 
 from somart import App, SomaError
+from somart.cluster.raft.keepalive import KEEPALIVE_ROWS
+from somart.cluster.strong.pending_transaction import PendingTransaction
 from somart.core.backends.tables.reader import TableReader
 from somart.core.base import limits, pacing
 from somart.core.storage.index_questions import RowsOf
 from somart.core.txn.cascade_notes import CascadeNotes
 from somart.postgres.store.layout.table import PostgresTable
+from tests.backends.stores.embedded_cluster import embedded_nodes
+from tests.backends.stores.engine_hosts import Calls
 from tests.runtime.rules.rule_backends import BACKENDS
 from tests.runtime.schema.schema_programs import compiled
 
@@ -230,5 +234,33 @@ def test_the_limit_of_the_log_names_the_cascade(backend, monkeypatch):
             with pytest.raises(SomaError, match=f"deletes {ROWS} rows of 'Shop.tickets'.*`each"):
                 await shop("close")
             assert await shop("look", 7) == [ROWS, "done", 1]
+
+    trio.run(test)
+
+
+@pytest.mark.slow
+def test_three_nodes_apply_a_cascade_that_no_other_tenant_conflicts_with(tmp_path, monkeypatch):
+    scale = "scale { replicas: 3, consistency: strong }"
+    spec = compiled(billing("grandchildren").replace("SCALE(orgs, accounts, usage)", scale))
+    whole_tables, encode_reads = [], PendingTransaction.encode_reads
+
+    def recording(transaction):
+        encode_reads(transaction)
+        whole_tables.extend(transaction.shapes)
+
+    async def test():
+        async with embedded_nodes(spec, tmp_path, 3) as nodes:
+            first, *others = (Calls([node.app]) for node in nodes)
+            await fill(first)
+            await first("add", 1, ROWS, KEEPALIVE_ROWS)
+            await first("contents")
+            with monkeypatch.context() as patch:
+                patch.setattr(limits, "STRONG_ROWS", ROWS)
+                patch.setattr(limits, "CASCADE_PAGE_KEYS", 500)
+                patch.setattr(PendingTransaction, "encode_reads", recording)
+                await first("close", 10)
+            assert "Shop.usage" not in whole_tables
+            for shop in first, *others:
+                assert await shop("contents") == [[3], 3, 1]
 
     trio.run(test)
