@@ -8,8 +8,6 @@ has the group `room`, the identity `id`, and periods from `start` up to but excl
 See design/schemas.md.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import NamedTuple
 

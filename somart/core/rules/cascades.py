@@ -1,7 +1,7 @@
 """Applies the actions of foreign keys to the children of a deleted row (design/bulk.md)."""
 
 from collections import defaultdict
-from collections.abc import Iterator, Sequence
+from collections.abc import Collection, Iterator, Sequence
 from functools import partial
 from itertools import batched
 from typing import NamedTuple
@@ -104,7 +104,7 @@ class Cascades:
     def _apply(self, parent: Source, key: Key, deleted: TableEntry) -> None:
         # All rows are found first, because `NotFetched` repeats the deletion.
         cascade = self._reached({parent: {key: deleted}})
-        self._note_restricting(cascade)
+        self._note_restricting(cascade, parent, key)
         for source, rows in cascade.cleared.items():
             assert source.slot is not None
             for stored, value in walked(rows.items()):
@@ -144,11 +144,15 @@ class Cascades:
                     level.setdefault(source, {}).update(walked(new.items()))
         return cascade
 
-    def _note_restricting(self, cascade: _Cascade) -> None:
-        """Note the other foreign keys among the doomed rows, whose checks would read them all."""
+    def _note_restricting(self, cascade: _Cascade, root: Source, root_key: Key) -> None:
+        """Note the other foreign keys among the deleted rows, whose checks would read them all."""
+        deleted: list[tuple[Source, Collection[Key]]] = [
+            (root, [root_key]),
+            *cascade.doomed.items(),
+        ]
         edges = [
             (foreign_key, list(rows))
-            for source, rows in cascade.doomed.items()
+            for source, rows in deleted
             for foreign_key in self._restricting[source.table]
             if rows and len(cascade.doomed.get(foreign_key.child, ())) > limits.RULE_FIRST_ROWS
         ]

@@ -68,6 +68,7 @@ VARIANTS = {
     "grandchildren": ("references(account -> accounts, cascade)", BY_FIELD),
     "parent's key": ("references(account -> accounts, cascade)", BY_KEY),
     "key prefix": ("references(_key[0] -> accounts, cascade)", BY_PREFIX),
+    "restricted": ("references(org -> orgs), references(account -> accounts, cascade)", BY_FIELD),
     "tenant field": ("references(org -> orgs, cascade), references(account -> accounts)", BY_FIELD),
 }
 
