@@ -482,7 +482,7 @@ class _CallCost:
     def _rule_part(self, body: Body, part: RuleReads, reads: list[Read], write: Operation) -> Cost:
         program = self._code.program
         if periods_of(program, body, part):
-            text = f'if rule "{body.name}" holds, and applies to the rows next to the written one'
+            text = f"if {body.name} holds, and applies to the rows next to the written one"
             assumed = Cause(Growth.BOUNDED, text, write.node.span, is_accepted=True)
             return Cost(Bound.of(_NEIGHBOUR_READS), Bound.of(4)) + Cost(causes=(assumed,))
         if is_checked_by_change(program, body, part):
