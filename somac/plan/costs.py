@@ -487,7 +487,7 @@ class _CallCost:
             return Cost(Bound.of(_NEIGHBOUR_READS), Bound.of(4)) + Cost(causes=(assumed,))
         if is_checked_by_change(program, body, part):
             lookups = Bound.of(4 * len(part.reads))  # for two parents, before and after the write
-            text = f'if rule "{body.name}" holds, and a new parent has few children'
+            text = f"if {body.name} holds, and a new parent has few children"
             assumed = Cause(Growth.BOUNDED, text, write.node.span, is_accepted=True)
             cost = Cost(lookups, lookups) + Cost(causes=(assumed,))
             balanced = balances(program, body, part)
