@@ -19,13 +19,22 @@ from .rows import Key
 
 
 class SortedEntries:
-    """A set of entries. Markers are only counted."""
+    """A set of entries. Markers are also counted, by their flags."""
 
-    def __init__(self) -> None:
-        self._unpurged = SortedList()
+    def __init__(self, entries: list[bytes] | None = None) -> None:
+        self._unpurged = SortedList(entries)
         self._dropped: Set[Key] = frozenset()
         """The deleted rows whose entries are still in `_unpurged`."""
         self._markers: Counter[int] = Counter()
+        if entries:
+            self._markers.update(map(flags_of, self._entries_from(FIRST, backwards=True)))
+
+    def __len__(self) -> int:
+        return len(self._sorted)
+
+    def all(self) -> list[bytes]:
+        """Return a copy of all entries, markers first."""
+        return list(self._sorted)
 
     @property
     def _sorted(self) -> Any:
@@ -54,14 +63,12 @@ class SortedEntries:
         if self._dropped and new and key_of(new[0]) in self._dropped:
             self.purge()
         for entry in old:
-            if entry >= FIRST:
-                self._unpurged.remove(entry)
-            else:
+            self._unpurged.remove(entry)
+            if entry < FIRST:
                 self._markers[flags_of(entry)] -= 1
         for entry in new:
-            if entry >= FIRST:
-                self._unpurged.add(entry)
-            else:
+            self._unpurged.add(entry)
+            if entry < FIRST:
                 self._markers[flags_of(entry)] += 1
 
     def remove_runs(self, deleted: set[Key], entries_of: Callable[[Key], list[bytes]]) -> None:
