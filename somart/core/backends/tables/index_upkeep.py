@@ -22,8 +22,10 @@ class IndexUpkeep:
         """The milliseconds that the last snapshots took, and from their start until the next."""
 
     def build_some(self) -> bool:
-        """Take a step of a build, and return whether there was one to take."""
+        """Take a step of a build or a purge, and return whether there was one to take."""
         for index in self.indexes.values():
+            if index.purge():
+                return True
             if index.build_some():
                 self._log_progress(index)
                 return True

@@ -240,6 +240,10 @@ class TableIndex[Indexed: IndexedTable]:
             self._removed = set(keys) - remaining
         return False
 
+    def purge(self) -> bool:
+        """Finish the work of `before_deleting`, and return whether any was left."""
+        return self._memory.purge()
+
     # --- building ---------------------------------------------------------------------------------
 
     @property
@@ -282,8 +286,6 @@ class TableIndex[Indexed: IndexedTable]:
 
     def build_some(self) -> bool:
         """Index one more page of rows, which takes milliseconds. Returns whether more remain."""
-        if self._memory.purge():
-            return True
         if self.table.resident:
             try:
                 return not (self._is_in_memory or self.table.loading) and self._build_in_memory()
