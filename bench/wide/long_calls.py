@@ -1,10 +1,11 @@
-"""How long the deletion of a large tenant holds up other calls, on each backend. Requires Linux.
+"""How long a large tenant's report and its deletion hold up other calls. Requires Linux.
 
 A stall is the most CPU time that one node spends while one quick call waits. The wait is that
 call's real time, which includes the database's locks, and grows on a busy machine.
 """
 
 import argparse
+import itertools
 import sys
 import time
 from concurrent.futures import ThreadPoolExecutor, wait
@@ -16,6 +17,8 @@ from request_costs import SOMA, cpu_seconds, print_row, running_rig, wait_for
 from targets import START_SECONDS, complete
 
 BATCH = 2_500
+NEW_IDS = itertools.count(-1, -1)
+LONG_CALLS = {"report": ("/report",), "cascade": ("/close", {"id": 1})}
 PROGRAM = """cell type Account { id: Int, used: Int }
 cell type Usage { id: Int, account: Int, meter: String, units: Int }
 cell Billing [public] {
@@ -34,6 +37,11 @@ cell Billing [public] {
         accounts.set(account, { id: account, used: (accounts[account]?.used ?? 0) + count })
     }
     on close(id: Int) [POST "/close"] { accounts.delete(id) }
+    on report() [GET "/report", scan] {
+        let check = accounts[2]?.used ?? 0  // the quick writes change this row
+        for u in usage.values |> filter(u => u.account == 1) { check = (check * 31 + u.id) % 1009 }
+        check
+    }
     on latest(account: Int) [GET "/latest"] {
         usage.values |> filter(u => u.account == account) |> sort_by("meter") |> take(5)
     }
@@ -59,32 +67,32 @@ def start(rig, backend):
     return nodes
 
 
-def quick_call(node, kind, number):
+def quick_call(node, kind):
     if kind == "write":
-        node.call("/add", {"account": 2, "first": -2 - number, "count": 1})
+        node.call("/add", {"account": 2, "first": next(NEW_IDS), "count": 1})
     else:
         node.call("/ping" if kind == "ping" else "/latest?account=2")
 
 
-def longest_delays(node, kind, deletion):
+def longest_delays(node, kind, long_call):
     """Return the longest stall and wait of a quick call in ms, and how many such calls failed."""
-    stall = waited = failures = number = 0
-    while wait([deletion], 0.02).not_done:
-        number += 1
+    stall = waited = failures = 0
+    while wait([long_call], 0.02).not_done:
         began, used = time.monotonic(), cpu_seconds(node.server.pid)
         try:
-            quick_call(node, kind, number)
-        except OSError:
+            quick_call(node, kind)
+        except OSError as error:
+            print(error, file=sys.stderr)
             failures += 1
         stall = max(stall, cpu_seconds(node.server.pid) - used)
         waited = max(waited, time.monotonic() - began)
     return round(stall * 1000), round(waited * 1000), failures
 
 
-def close_account(node):
-    """Return the seconds until the deletion has responded, and the node has caught up."""
+def timed(node, *request):
+    """Return the seconds until a call has responded, once the node has caught up."""
     began = time.monotonic()
-    node.call("/close", {"id": 1})
+    node.call(*request)
     seconds = time.monotonic() - began
     time.sleep(2)
     return seconds
@@ -93,16 +101,18 @@ def close_account(node):
 def measure(rig, backend, rows, kinds):
     nodes = start(rig, backend)
     node = nodes[0]
-    node.call("/add", {"account": 2, "first": -1, "count": 1})
+    quick_call(node, "write")
     for first in range(0, rows, BATCH):
         node.call("/add", {"account": 1, "first": first, "count": min(BATCH, rows - first)})
     node.call("/latest?account=1")
-    with ThreadPoolExecutor(1 + len(kinds)) as pool:
-        deletion = pool.submit(close_account, node)
-        delays = [pool.submit(longest_delays, node, kind, deletion) for kind in kinds]
+    for name, request in LONG_CALLS.items():
+        with ThreadPoolExecutor(1 + len(kinds)) as pool:
+            long_call = pool.submit(timed, node, *request)
+            delays = [pool.submit(longest_delays, node, kind, long_call) for kind in kinds]
+        seconds = f"{long_call.result():.1f}"
+        for kind, delay in zip(kinds, delays, strict=True):
+            print_row(backend, name, seconds, node.peak_mib(), kind, *delay.result())
     assert not node.call("/latest?account=1")
-    for kind, delay in zip(kinds, delays, strict=True):
-        print_row(backend, f"{deletion.result():.1f}", node.peak_mib(), kind, *delay.result())
     for node in nodes:
         node.server.stop()
 
@@ -114,7 +124,7 @@ def main():
     parser.add_argument("--calls", nargs="+", default=["ping", "read", "write"], help="beside it")
     parser.add_argument("--port", type=int, default=26600, help="the first port to try")
     options = parser.parse_args()
-    columns = "Backend", "Deletion, s", "Peak MiB", "Call", "Stall, ms", "Wait, ms", "Failed"
+    columns = "Backend", "Beside", "s", "Peak MiB", "Call", "Stall, ms", "Wait, ms", "Failed"
     print_row(*columns, header=True)
     with running_rig(options.port) as rig:
         for backend in options.backends:
