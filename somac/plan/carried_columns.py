@@ -5,12 +5,15 @@ With optional filters on `status` and `region`, and an order by `total`:
     status            ->  status, region
     region            ->  region, status
     total desc, key   ->  total desc, key, region, status
+    status, sum(paid) ->  status, region, sum(paid)
 """
 
 from collections.abc import Iterable
 
 from somart.core.model import query as q
+from somart.core.model.index_spec import PACKED
 from somart.core.model.query_plan import Index, Layout, Plan, is_testable
+from somart.core.model.row_expression import GROUP_KEY, column_tree
 
 from ..frontend.base.limits import QUERY_SPLITS
 
@@ -46,7 +49,8 @@ class CarriedColumns:
 
     def _of(self, index: Index) -> Index:
         own = set(map(q.undirected, index.columns))
-        if index in self._whole or own in self._declared or index.checked:
+        is_total = self._is_only_total(index)
+        if (index in self._whole and not is_total) or own in self._declared or index.checked:
             return index
         if any(map(q.is_state, own)) or any(map(q.is_searched, own)):
             return index
@@ -54,13 +58,33 @@ class CarriedColumns:
         bounded = {column for column, op in wanted if op not in (q.EQUAL, q.IN)}
         # Equalities come first, since they can continue a range. Each index begins them at another
         # column, so that most pairs of filters are the beginning of one.
+        *leading, last = index.columns[:-1] if is_total else index.columns
         carried = sorted(
             {column for column, _ in wanted} - own - q.WHOLE_KEYS,
-            key=lambda column: (column in bounded, column < index.columns[-1], column),
+            key=lambda column: (column in bounded, column < last, column),
         )
         if not carried:
             return index
+        if is_total:  # a packed column must be the last
+            return Index((*leading, last, *carried[:QUERY_SPLITS], index.columns[-1]))
         # Ties are in the order of their keys only if nothing comes between.
         needs_key = index in self._ordered and own.isdisjoint(q.WHOLE_KEYS)
         key = (q.KEY,) if needs_key else ()
         return Index((*index.columns, *key, *carried[:QUERY_SPLITS]))
+
+    def _is_only_total(self, index: Index) -> bool:
+        """Return whether an index holds one total, and no other can test filters in its ranges.
+
+        Further columns would halve the speed of a fold that has group keys.
+        """
+        *leading, last = index.columns
+        if not (leading and _is_packed(last)) or any(map(q.has_items, leading)):
+            return False
+        if any(cell[1] == GROUP_KEY for cell in column_tree(last)[1:]):
+            return False
+        others = (x.columns for x in self._wanted if not _is_packed(x.columns[-1]))
+        return all(set(map(q.undirected, x[: len(leading)])) != set(leading) for x in others)
+
+
+def _is_packed(column: str) -> bool:
+    return column.endswith(f":{PACKED}")

@@ -36,6 +36,12 @@ class StoredFold(NamedTuple):
     samples: tuple[str, ...] = ()
     lookups: tuple[tuple[str, FoundSlot], ...] = ()
 
+    @property
+    def ignores_row_order(self) -> bool:
+        """Whether it has one group, and no extreme, for which the first of equal numbers counts."""
+        has_extreme = any(function in ("min", "max") for _, function in self.measures)
+        return not (self.keys or self.is_ordered or has_extreme)
+
 
 class _GroupKeys(NamedTuple):
     """What the store groups by, each with its name. See `StoredFold` for the other fields."""

@@ -31,7 +31,7 @@ from ..resolve.code.scopes import Var
 from ..resolve.data_flow.each_sources import EachSources
 from .code import Args, Code, Source, code_of
 from .columns import ColumnFinder, Path, Term
-from .conditions import conjuncts, parts_of
+from .conditions import Condition, conjuncts, junction, parts_of
 from .data_flow import data_flow
 from .joins import may_fail
 from .policy_filters import PolicyFilter, policy_filters
@@ -379,11 +379,38 @@ class _Tracer:
         earlier = (x for rows in given for _, x in rows.stages if x.steps[0][0].name == "filter")
         if (stage.joins or stage.substrings) and any(map(_may_fail, earlier)):
             stage = stage._replace(joins=(), substrings=None)
+        if stage.method == "filter":
+            stage = stage._replace(condition=self._unrepeated(stage.condition, given))
         if stage.stored and call.name == "agg":
             reader = RankingReader(self._code, self._body, self._consumer)
             stage = stage._replace(ranking=reader.read(node, stage.stored))
         instance.stages[id(node)] = call.input, stage
         return self._extended(given, stage)
+
+    def _unrepeated(self, condition: Condition, given: Pipelines) -> Condition:
+        """Return a filter's condition without the equalities that its input already satisfies.
+
+        A range serves only one equality of a column, so a second would make the query load its
+        rows. A table's `where` often repeats the page's own test of the tenant.
+        """
+        known = set.intersection(*map(self._equalities, given))
+        parts = conjuncts(condition)
+        remaining = [part for part in parts if self._equality(part) not in known]
+        return condition if len(remaining) == len(parts) else junction("&&", remaining)
+
+    def _equalities(self, rows: Pipeline) -> set[tuple[str, Var]]:
+        own = (x for at, x in rows.stages if at is self._instance and x.method == "filter")
+        parts = (*conjuncts(stage.condition) for stage in own)
+        return set(filter(None, map(self._equality, parts)))
+
+    def _equality(self, condition: Condition) -> tuple[str, Var] | None:
+        """Return the column and the variable of an `==`, if that variable is never assigned."""
+        if not (isinstance(condition, Comparison) and condition.op == EQUAL):
+            return None
+        body, node, bound = condition.operand
+        is_own_name = body is self._body and isinstance(node, n.Name)
+        var = self._code.variable(body, node) if is_own_name else None
+        return (condition.column, var) if var and var.writes == 1 and var not in bound else None
 
     def _stage_on_rows(self, node: n.Node, call: Call, given: Pipelines) -> Stage:
         stage = self._builder(node, given).of_call(call, self._following(node))

@@ -499,7 +499,10 @@ class StageBuilder:
         if (stored := reader.read(call.name, call.args, following)) is None:
             return stage
         ((step,),) = stage.steps
-        return stage._replace(steps=((step._replace(packed=stored.packed),),), stored=stored)
+        step, options = step._replace(packed=stored.packed), stage.options
+        if step.name == "fold" and stored.ignores_row_order:  # it then needs no index in key order
+            step, options = step._replace(any_order=True), {**options, "any_order": True}
+        return stage._replace(steps=((step,),), stored=stored, options=options)
 
     def _fold(self, stage: Stage, call: Call, following: tuple[str, Args]) -> Stage:
         fields = self._typed_fields(call)

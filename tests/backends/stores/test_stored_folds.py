@@ -31,6 +31,7 @@ REPORTS = [
     'filter(r => r.at >= since && r.price > 0) |> agg("status", "count")',
     'map(r => { ...r, twice: r.price * 2 }) |> filter(r => r.note == "a") |> max_by("twice")',
     "count(r => date(r.at) == date(since))",
+    'filter(r => r.note > "") |> agg(r => ({}), "price:sum", "count:avg", "at:max")',
 ]
 PROGRAM = """
 cell type Status { variants { New, Paid [was Settled], Sent } }

@@ -8,7 +8,7 @@ from typing import NamedTuple
 
 from ....core.storage.index_folds import ALL_GROUPS, Ranking
 from ....core.storage.index_ranges import IndexRange
-from ....core.storage.indexes import FIRST, MARKER, Index
+from ....core.storage.indexes import FIRST, MARKER, SEPARATOR, Index
 from ..layout.index_schema import NO_VALUE
 from ..layout.table import PostgresTable
 
@@ -69,10 +69,13 @@ def totals_query(
     if table.rules.ttl is not None:
         is_live = f"""(select expires from soma.rows
             where table_id = {table.id} and key = substr(owner, 9)) not between 1 and {now}"""
-    grouping = _group_by_group if fixed == len(index.columns) - 1 else _hashed
+    assert index.packing is not None
+    if fixed == len(index.columns) - 1:
+        grouping = _group_by_group
+    else:
+        grouping = _hashed if index.packing.key_count else _one_group
     groups = grouping(IndexRange(index, fixed=fixed), f"length({prefix}) + 1", low, high, is_live)
     marker = _first_entry(_bytes(index_id + MARKER), _bytes(index_id + FIRST))
-    assert index.packing is not None
     cells = "".join(f", measure_{at}, '|'" for at in range(len(index.packing.measures)))
     return rf"""select decode(concat(keys{cells}), 'escape') || '\x00fe'::bytea as total, size
         from (
@@ -104,6 +107,19 @@ def _hashed(wanted: IndexRange, start: str, low: str, high: str, is_live: str) -
             select {_as_text(rest)} from soma.entries
             where entry >= {low} and entry < {high} and {is_live} offset 0
         ) packed(cells) group by {keys}"""
+
+
+def _one_group(wanted: IndexRange, start: str, low: str, high: str, is_live: str) -> str:
+    """Count the measures from the end of the index key, however many columns precede them."""
+    assert wanted.index.packing is not None
+    # No column begins with the separator, so it first follows a zero byte after the last one.
+    end = f"position({_bytes(bytes(1) + SEPARATOR)} in substr(entry, {start}))"
+    cells = _as_text(f"substr(entry, {start}, {end} - 1)")
+    first = -1 - len(wanted.index.packing.measures)
+    return f"""select '0||' as keys, {_totals(wanted, "cells", first)} from (
+            select {cells} from soma.entries
+            where entry >= {low} and entry < {high} and {is_live} offset 0
+        ) packed(cells)"""
 
 
 def _totals(wanted: IndexRange, cells: str, first: int) -> str:
