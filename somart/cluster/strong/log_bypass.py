@@ -9,6 +9,7 @@ from functools import partial
 
 from ...core.backends.sqlite.database import Changes
 from ...core.backends.sqlite.engine import LocalReader, StandaloneEngine
+from ...core.backends.tables.reader import TableReader
 from ...core.backends.tables.table import Table
 from ...core.base import limits
 from ...core.base.timer_ticks import TICK, Tick
@@ -90,13 +91,13 @@ class LogBypass:
             self._halt(_LOST)
         self._wake()
 
-    def commit(self, transaction: Commit[Table, LocalReader]) -> int:
+    def commit(self, transaction: Commit[Table, TableReader]) -> int:
         """Commit a transaction whose reads are valid, and return its ticket. Raises SomaError."""
         if (tick := TICK.get()) is None:
             return self._shared.commit(transaction)
         return self._commit_tick(transaction, tick)
 
-    def _commit_tick(self, transaction: Commit[Table, LocalReader], tick: Tick) -> int:
+    def _commit_tick(self, transaction: Commit[Table, TableReader], tick: Tick) -> int:
         """Store the due time that a timer has served atomically with its writes."""
         service, local = self._log.service, self._local
         schedule, due, term, _ = tick
