@@ -95,6 +95,9 @@ class SomaError(Exception):
     """Whether the call took partial effect: it ran as several transactions and a later one failed.
     """
 
+    is_resent = False
+    """Whether it rejects a copy of a form that has already taken effect."""
+
     is_violation = False
     """Whether a rule rejected the transaction."""
 

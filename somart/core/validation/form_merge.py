@@ -9,6 +9,9 @@ and a variant.
     changed      changed      a conflict, unless both values are equal
 
 An amount and the field with its currency are also in conflict if each side has changed one of them.
+
+A form that has been saved before may have made the "others'" change itself, and its user may now
+want the old value back. So in a resent form, "unchanged" and "changed" are a conflict too.
 """
 
 from collections.abc import Iterator
@@ -17,9 +20,10 @@ from enum import Enum, auto
 from hashlib import sha256
 from urllib.parse import parse_qsl, urlencode
 
+from ..model.stored_types import HIDDEN
 from ..values import Value, text
 from ..values.markup import SHOWS_ROW
-from .browser_controls import Conventions, as_browsers_send, item_type, normalized
+from .browser_controls import SEEN_FIELD, Conventions, as_browsers_send, item_type, normalized
 from .declared_types import RecordType
 from .form_binding import UNBOUND, Binding, is_sent_as_subform, nested_form, stored_field
 from .form_conflicts import conflict_with, conflict_with_amount
@@ -32,6 +36,7 @@ from .subforms import marker_of, subform_value
 from .sum_types import SumType
 
 _DIGEST_LENGTH = 12
+_RESENT = "_resent"
 
 
 def seen_digests(record: RecordType, stored: Fields, conventions: Conventions) -> str:
@@ -41,6 +46,16 @@ def seen_digests(record: RecordType, stored: Fields, conventions: Conventions) -
         for control, value in _merged_fields(record, stored, None)
     ]
     return f"{SHOWS_ROW}&{urlencode(digests)}" if stored and digests else urlencode(digests)
+
+
+def as_resent(form: Fields) -> Fields:
+    """Return an edit form whose `_seen` says that it has been saved before. Others stay as is."""
+
+    def marked(name: str, value: str) -> Fields:
+        has_row = name == SEEN_FIELD and value.startswith(SHOWS_ROW)
+        return {"name": name, "value": f"{value}&{_RESENT}=1" if has_row else value}
+
+    return {**form, HIDDEN: [marked(field["name"], field["value"]) for field in form[HIDDEN]]}
 
 
 def _merged_fields(
@@ -127,7 +142,7 @@ class Merge:
             self._changes[control.name] = _Changed.BY_OTHERS
         if not is_on_page:
             return sent
-        if mine == seen and not binding.removes_from(control):
+        if mine == seen and not (binding.removes_from(control) or _RESENT in self._seen):
             binding.forget_versions(control)
             return current
         self.conflicts[control.name] = conflict_with(

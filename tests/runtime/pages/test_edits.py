@@ -188,3 +188,30 @@ def test_a_row_that_is_no_longer_offered_keeps_its_label(user):
 
 def test_a_deletion_names_what_its_page_shows(user):
     assert user.get("/visits/1").press("Delete").texts("h1") == ["Delete · Rex"]
+
+
+def stored_visit(user):
+    return user.api("GET", "/api/1").json
+
+
+def test_a_resent_copy_of_a_form_can_undo_its_own_edit(user):
+    copy = user.get("/").press("Edit", "Rex")
+    copy.press("Save", name="Max")
+    resent = copy.press("Save", name="Rex")
+    assert "already sent" in resent.errors[""]
+    conflict = resent.press("Save")
+    assert "Max" in conflict.errors["name"]
+    assert stored_visit(user)["name"] == "Max"
+    conflict.press("Save")
+    assert stored_visit(user)["name"] == "Rex"
+
+
+def test_a_resent_copy_asks_only_about_the_fields_that_have_changed_since(user):
+    copy = user.get("/").press("Edit", "Rex")
+    copy.press("Save", name="Max")
+    copy.press("Save", name="Max", vets=["1"]).press("Save")
+    assert stored_visit(user)["vets"] == [1]
+    user.api("PUT", "/api/1", {"name": "Max", "vets": [2]})
+    conflict = copy.press("Save", name="Max", at="2027-03-01T10:00").press("Save")
+    assert [*conflict.errors.keys() - {""}] == ["vets"]
+    assert stored_visit(user)["vets"] == [2]

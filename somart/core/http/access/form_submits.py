@@ -44,6 +44,12 @@ _SEALED_COOKIE = "Soma-Sealed-Cookie-1"
 _SALT_BYTES = 16
 
 
+def _resent(message: str) -> SomaError:
+    error = rejected(409, message)
+    error.is_resent = True
+    return error
+
+
 class FormSubmit:
     """One submit of a form with a key, by `user`. `keys` are `[auth] secret` and the old ones."""
 
@@ -76,7 +82,7 @@ class FormSubmit:
             transaction = CURRENT.get()
             if (record := await fetched(self._store.find, transaction, self._row)) is not None:
                 if policies and any(await fetched(policies.hidden, protected_rows(record))):
-                    raise rejected(409, _SENT)
+                    raise _resent(_SENT)
                 return self._replayed(transaction, record)
             if is_of_other_user(self._key, self._user):
                 raise rejected(409, _OTHER_USER)
@@ -119,7 +125,7 @@ class FormSubmit:
     def _replayed(self, transaction: Transaction, record: Sequence[Any]) -> Response:
         response = replay(transaction, record, *self._fingerprints)
         if response.status >= 400:  # the response was not stored, or has been purged
-            raise rejected(409, _CHANGED if response.error == REUSED_KEY else _SENT)
+            raise _resent(_CHANGED if response.error == REUSED_KEY else _SENT)
         return replace(response, headers=tuple(map(self._unsealed, response.headers)))
 
     def _sealed(self, header: tuple[str, str]) -> tuple[str, str]:

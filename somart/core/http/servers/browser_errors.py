@@ -12,6 +12,7 @@ from ...model.program_spec import HandlerInfo
 from ...txn.outcomes.customer_messages import customer_message, status_message
 from ...txn.outcomes.form_outcomes import InvalidForm
 from ...validation.blamed_fields import with_rejection
+from ...validation.form_merge import as_resent
 from ...validation.form_values import form_record
 from ...validation.handler_signature import HandlerContract, ValidationError
 from ...values import Value
@@ -227,6 +228,8 @@ def _needs_login(info: HandlerInfo, error: Exception, status: int) -> bool:
 
 def _latest_form(submitted: Value, error: Exception) -> Value:
     """Return the route's form as the rejected handler last knew it."""
+    if isinstance(error, SomaError) and error.is_resent:
+        return as_resent(submitted)
     if not isinstance(error, SomaError) or error.form is None:
         return submitted
     # A bound form has parts of a row, which the program has just refused to this caller.
