@@ -158,14 +158,23 @@ class RowSource:
             s.when(s.negated(reduce(s.both, self._tests, is_wanted)), [otherwise]),
         ]
 
+    @property
+    def likely_slot_key(self) -> list[str]:
+        """The fields that probably make up a row's key in its slot, among those in its address."""
+        guesses = self.keys, [self._pages.tenant, *self.keys]
+        return next(filter(self._fits_slot_key, guesses), []) if self.fields else []
+
     def _is_key_of_slot(self) -> bool:
-        if self.slot is None or len(self.slot.type.args) != 2:
-            return False
         if _ID in self.fields and len(self.keys) == 1 and self.keys != [_ID]:
             return False  # the slot's key is probably `id`, whatever the type of this one
+        return self._fits_slot_key(self.keys)
+
+    def _fits_slot_key(self, fields: list[str]) -> bool:
+        if self.slot is None or len(self.slot.type.args) != 2:
+            return False
         key = self.slot.type.args[0]
         parts = key.args if key.name == n.TUPLE else (key,)
-        return [s.plain(part) for part in parts] == [*map(self.field_type, self.keys)]
+        return [s.plain(part) for part in parts] == [*map(self.field_type, fields)]
 
     # --- tenants ---
 

@@ -9,7 +9,7 @@ becomes, in outline:
     _matches |> sort_by(…, _dir)
 """
 
-from collections.abc import Callable, Sequence
+from collections.abc import Sequence
 from functools import reduce
 from typing import NamedTuple
 
@@ -267,11 +267,11 @@ class TableQuery:
         checks = (s.require(is_any_of(*x), 422, s.text(_NO_SUCH_ORDER)) for x in allowed)
         return [*checks] if self.sorted else []
 
-    def ordered(self, part: Callable[[n.Expr], n.Expr] = lambda rows: rows) -> n.Expr:
-        """Return a `part` of the matches in the order that the address has chosen."""
+    def ordered(self) -> n.Expr:
+        """Return the matches in the order that the address has chosen."""
         if not self.sorted:
-            return part(n.Name(self.local("matches")))
-        *others, listed = (part(self._sorted_by(x)) for x in self.sorted)
+            return n.Name(self.local("matches"))
+        *others, listed = map(self._sorted_by, self.sorted)
         for name, rows in reversed(list(zip(self.sorted, others, strict=False))):
             listed = choice(s.equal(self.local("sort"), s.text(name)), rows, listed)
         return listed

@@ -6,6 +6,9 @@ becomes, in outline:
 
     let _rows = _matches |> sort_by(…, _dir) |> drop((_page - 1) * 25) |> take(26)
     [Ui.filters(…), Ui.table(…), Ui.pager(…, len(_matches))]
+
+If the rows have their key in their slot, `drop_by_position` continues from the edge of the page
+whose link was followed.
 """
 
 from collections.abc import Callable, Sequence
@@ -27,6 +30,7 @@ from .syntax import (
     builtin,
     choice,
     interpolated,
+    is_any_of,
     items,
     names_in,
     pipe,
@@ -52,6 +56,10 @@ class LoweredTable:
         self._pages, self._rows, self._local = scope.pages, query.rows, query.local
         self._prefix = s.text(query.rows.prefix)
         self._own_filters = [] if query.rows.prefix else state.own_filters
+        self._slot_key = query.rows.likely_slot_key
+        shown = {*map(query.cells.field_in, query.columns), *self._slot_key}
+        self._shown_orders = [field for field in query.sorted if field in shown]
+        """A position's checksum has these fields. It would let a reader guess the others."""
         self._has_selection = self._selects(table.columns)
 
     def lower(self, button: LowerButton, hint: n.Expr | None) -> tuple[s.Lines, list[n.Expr]]:
@@ -68,7 +76,7 @@ class LoweredTable:
         lines += [query.page_check(), *query.bindings(), *query.reading(), *query.order_checks()]
         # After an error in one filter, all have their defaults, and every row would match.
         lines.append(s.let(is_valid, self._state.is_valid))
-        lines.append(s.let(rows, choice(is_valid, query.ordered(self._page_of), items(()))))
+        lines.append(s.let(rows, choice(is_valid, self._page_of(query.ordered()), items(()))))
         is_empty = s.equal(rows, items(()))
         is_past_end = s.both(is_empty, s.binary(page, ">", n.Int(1)))
         lines.append(s.when(is_past_end, [s.returning(draw("earlier_page", self._prefix, page))]))
@@ -90,13 +98,33 @@ class LoweredTable:
             parts.append(choice(is_useless, n.Unit(), selection.bar(self._local("actions"), count)))
         parts.append(self._markup(button, totals, hint))
         has_more = s.binary(builtin("len", rows), ">", n.Int(_PAGE_SIZE))
-        total = [count] if "count" in options else []
-        return lines, [*parts, draw("pager", self._prefix, page, has_more, *total)]
+        total = count if "count" in options else n.Unit()
+        return lines, [*parts, draw("pager", self._prefix, page, has_more, total, *self._places())]
 
     def _page_of(self, rows: n.Expr) -> n.Expr:
         earlier = s.binary(self._local("page"), "-", n.Int(1))
-        rest = pipe(rows, "drop", s.binary(earlier, "*", n.Int(_PAGE_SIZE)))
+        skipped, prefix = s.binary(earlier, "*", n.Int(_PAGE_SIZE)), self._rows.prefix
+        rest = pipe(rows, "drop", skipped)
+        if self._slot_key:
+            position = s.field(s.field(self._scope.request, "query"), f"_{prefix}at")
+            fields = texts([*self._slot_key, *self._shown_orders])
+            others = builtin("without", s.field(VIEW, "query"), s.text(f"{prefix}page"))
+            rest = pipe(rows, "drop_by_position", skipped, position, fields, others)
         return pipe(rest, "take", n.Int(_PAGE_SIZE + 1))  # one more tells if there is a next page
+
+    def _places(self) -> list[n.Expr]:
+        """Return the argument of `Ui.pager` from which it makes positions, if rows have them."""
+        rows = self._rows
+        if not self._slot_key:
+            return []
+        key, values = (
+            items(map(rows.field, names)) for names in (self._slot_key, self._shown_orders)
+        )
+        place = rows.function(s.map_of({"key": key, "sorted_by": values}))
+        places = pipe(self._local("rows"), "map", place)
+        if self._shown_orders == self._query.sorted:
+            return [places]
+        return [choice(is_any_of(self._local("sort"), self._shown_orders), places, items(()))]
 
     def _markup(self, button: LowerButton, totals: n.ListLit, hint: n.Expr | None) -> n.Expr:
         query, cells = self._query, self._query.cells

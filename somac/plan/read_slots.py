@@ -154,7 +154,11 @@ class SlotReads:
                 )
                 needed = build.term(args[-1])
         readable = query.readable(query.condition)
-        keys = build.read(r.QUERY, detail, query.condition, readable, hides, needed)
+        read = partial(build.read, r.QUERY, detail, query.condition, readable, hides, needed)
+        # A page with a position is read step by step. This test gives it a statement of its own,
+        # which lists no skipped rows, and whose misses do not count against the first page.
+        positions = (args[1] for stage, args in query.stages if stage.method == "drop" and args[1:])
+        keys = build.term(build.under(tuple(map(build.is_unit, positions)), read))
         key = build.add(r.ITEM, None, keys)
         is_sliced = part == "values" and _is_slice(query.steps)
         tests = (build.add(r.AFTER, r.SLICED, key, skipped),) if is_sliced else ()
@@ -209,6 +213,8 @@ class SlotReads:
                 return skipped, beyond(build.constant(1 if method in _SINGLE else QUERY_PROBE_KEYS))
             if method not in ("drop", "take", "slice", "item"):
                 continue
+            if method == "drop":
+                args = args[:1]
             if not build.is_given(*args):
                 break
             if method == "take":

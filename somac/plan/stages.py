@@ -81,6 +81,7 @@ _METHODS: dict[str, StageMethod] = {
     **{method: method for method in get_args(StageMethod)},
     **dict.fromkeys(("sum_by", "avg_by", "min_by", "max_by"), "aggregate"),
     **dict.fromkeys(ROW_STREAMS, "response"),
+    "drop_by_position": "drop",
 }
 """The method that evaluates each builtin."""
 
@@ -113,6 +114,7 @@ _BUILTINS = {
     "select": _Builtin(range(1, 100), _steps("map")),
     "flatten": _Builtin((0,), _steps("flatten")),
     "drop": _Builtin((1,), _steps("drop")),
+    "drop_by_position": _Builtin((4,), _steps("drop")),
     "slice": _Builtin((1, 2), _steps("drop", "take")),
     "first": _Builtin((0,), _steps("take")),
     "last": _Builtin((0,), _steps("reverse", "take")),
@@ -122,7 +124,7 @@ _BUILTINS = {
     "agg": _Builtin(range(2, 100), _steps("fold")),
 }
 TESTS = ("filter", "find", "any", "all", "count")
-PASSING = ("sort", "sort_by", "reverse", "map", "select", "flatten", "drop")
+PASSING = ("sort", "sort_by", "reverse", "map", "select", "flatten", "drop", "drop_by_position")
 """The builtins that need as much of their input as their own consumer does."""
 _JOINS = ("inner_join", "left_join", "join")
 _FOLDS = ("sum", "sum_by", "avg_by", "reduce")

@@ -217,7 +217,7 @@ def _limit(pipeline: Pipeline) -> str:
     parts = []
     for _, stage in pipeline.stages:
         is_counted = stage.method in ("drop", "take", "slice", "item")
-        count = text_of(stage.args[-1]) if is_counted else ""
+        count = text_of(stage.args[0 if stage.method == "drop" else -1]) if is_counted else ""
         is_single = stage.method == "item" or not (is_counted or stage.method == "loop")
         parts += [count.removeprefix("-")] if count and (count != "0" or not is_single) else []
         parts += ["1"] if stage.ends and is_single and not count.startswith("-") else []

@@ -22,7 +22,7 @@ from ..model.query import (
 )
 from ..model.row_fields import cell
 from ..ops import truthy
-from ..storage.cursor import Cursor, Group, Row
+from ..storage.cursor import Cursor, Group, Row, Start
 from ..storage.fetching import gather
 from ..storage.index_ranges import IndexIncomplete, IndexUnusable
 from ..storage.interface import ALL
@@ -40,6 +40,7 @@ from .caller_rows import CallerRace
 from .conditions import normal_form, resolved
 from .joins import JoinRace
 from .policies import PolicyFilter, Readable, readable_rows
+from .row_positions import RowPosition
 from .search_keys import Candidates, KeyOrder
 from .search_rows import SearchRows
 from .sorting import Sorter, SortKey, applied
@@ -229,6 +230,8 @@ class Execution:
         ranges = self._ranges()
         if ranges.exact and self._routes[0].counts_entries and self._may_use_entries:
             return await fetched(self._query.count, ranges)
+        if (page := await self._page_at_position(ranges)) is not None:
+            return await fold(Stream(page))
         may_be_fetched = self._table.remote and fold is Stream.rest
         if may_be_fetched and (page := self._fetched_page(ranges)) is not None:
             return page
@@ -236,6 +239,32 @@ class Execution:
         while self._unfinished is not None and await self._unfinished.read():
             pass
         return result
+
+    async def _page_at_position(self, ranges: Ranges) -> Items | None:
+        """Return the page that follows the row of a position or ends with it, if an index can."""
+        match self._tail:
+            case [DropStage(skipped, RowPosition() as position), TakeStage(size)] if size:
+                is_last = position.number == skipped + size - 1
+            case _:
+                return None
+        route = self._routes[0]
+        is_ordered = not (route.needs_sort or route.needs_key_sort or route.searches)
+        if not (is_ordered and self._query.part == "values") or ranges.may_fail:
+            return None
+        if not (is_last or position.number == skipped - 1):
+            return None
+        if (edge := await fetched(position.row_in, self._slot)) is None:
+            return None
+        stream = await self._rows(route, ranges, True, Start(edge.key, edge.stored, is_last))
+        if not ranges.exact:
+            for stage in self._filters():
+                stream = Filtered(stream, stage.test)
+        items = await stream.read(size if is_last else size + 1)
+        if items[:1] != [edge.value]:  # it does not match, or no bound could single it out
+            return None
+        if is_last:
+            return items[::-1] if len(items) == size else None
+        return items[1:]
 
     def _fetched_page(self, ranges: Ranges) -> Items | None:
         """Return the items if they are a slice of the rows that a statement has listed."""
@@ -302,7 +331,9 @@ class Execution:
                 keys = [key._replace(descending=not key.descending) for key in keys]
         return keys
 
-    async def _rows(self, route: PreparedRoute, ranges: Ranges, values: bool) -> Stream:
+    async def _rows(
+        self, route: PreparedRoute, ranges: Ranges, values: bool, start: Start | None = None
+    ) -> Stream:
         """Return the rows of the ranges, in the route's order or else in that of their keys."""
         query, policy = self._query, self._policy
         values = values and query.part != "keys"
@@ -316,7 +347,7 @@ class Execution:
             keys = await self._listed_keys(route, ranges)
             cursor = cast("Cursor", ListedCursor(CURRENT.get(), self._table, keys))
         else:
-            cursor = route.cursor(ranges, has_values)
+            cursor = route.cursor(ranges, has_values, start)
         next_rows: ReadRows
         if self.caller_race and self.pause is None:
             # Where a range is read whole, no short page can show that most rows are hidden.

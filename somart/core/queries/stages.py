@@ -10,6 +10,7 @@ from ..model.query import Condition, Step
 from ..values.value_types import Lambda, Value
 from .aggregates import Grouping
 from .joins import Join
+from .row_positions import RowPosition
 from .search_keys import SearchKeys
 from .sorting import Sorter, SortKey
 from .stored_folds import StoredFold
@@ -54,9 +55,10 @@ class WholeStage(NamedTuple):
 
 
 class DropStage(NamedTuple):
-    """Skips the first items."""
+    """Skips the first items. The `position` of a row nearby may save reading them."""
 
     size: int
+    position: RowPosition | None = None
     step: Step = Step("drop")
 
 

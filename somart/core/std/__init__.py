@@ -261,6 +261,7 @@ from .web.forms import (
     with_error,
 )
 from .web.notices import notices_in, with_notice, without_notice
+from .web.pagination import drop_by_position, row_position
 from .web.rate_limits import reset_rate_limit
 from .web.responses import html, redirect, redirect_after, response, sse
 from .web.tokens import issue_token

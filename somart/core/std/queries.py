@@ -55,6 +55,7 @@ from .containers import lists, row_queries
 from .containers.higher_order import check_reducer
 from .numbers.numeric import add_up
 from .row_streams import Download, streamed_response
+from .web.pagination import parsed_position
 
 Condition = q.Condition[Value]
 
@@ -304,9 +305,11 @@ class LazyQuery:
         most = as_int(count, "take")
         return self if most < 0 else self._then(TakeStage(most))
 
-    def drop(self, count: Value) -> LazyQuery:
+    def drop(self, count: Value, *position: Value) -> LazyQuery:
+        """Evaluate `drop`, or with further arguments `drop_by_position`."""
         lists.drop([], count)  # validates the argument
-        return self._then(DropStage(max(count, 0)))
+        nearby = parsed_position(*position) if position else None
+        return self._then(DropStage(max(count, 0), nearby))
 
     def slice(self, start: Value, end: Value = None) -> LazyQuery:
         lists.slice_([], start, end)  # validates the arguments

@@ -7,11 +7,12 @@ from collections.abc import Iterable, Sequence
 from contextlib import suppress
 from functools import partial
 from itertools import chain, repeat
-from operator import itemgetter
+from operator import gt, itemgetter, lt
 from typing import Any, NamedTuple
 
 from ..values import Value
 from .fetching import gather
+from .index_expressions import INAPPLICABLE
 from .index_folds import Total
 from .index_keys import INVERTED, OTHER, VARIANT, decode_value, encode_value, successor
 from .index_questions import (
@@ -38,6 +39,14 @@ _MERGED_PAGES = 8
 """A merge begins by reading so many pages in all. It reads on only in the ranges that lead."""
 
 
+class Start(NamedTuple):
+    """The row at which a cursor begins. If it `is_mirrored`, it reads towards the first row."""
+
+    key: Key
+    row: TableEntry
+    is_mirrored: bool
+
+
 class Cursor:
     """A resumable read of the rows in several ranges of one table.
 
@@ -45,6 +54,9 @@ class Cursor:
     `backwards` reverses those columns, except for the last `ties` of them. Each row appears once.
     A range whose entries are not in that order is read whole.
     If `order` is None, each range is read in turn, in the order of its entries.
+
+    With a `start`, it skips the rows before that one as far as bounds can exclude them. Its first
+    row shows whether they have.
 
     Only the pages that were read are validated at commit. Rows may be buffered, so the table must
     not be written between two reads.
@@ -59,9 +71,11 @@ class Cursor:
         backwards: bool = False,
         values: bool = True,
         ties: int = 0,
+        start: Start | None = None,
     ) -> None:
         self._reader, self._table = reader, table
         self._merges = order is not None and len(ranges) > 1
+        self._is_mirrored = start is not None and start.is_mirrored
         self._streams: list[_KeyStream | _IndexStream] = []
         for one in ranges:
             if isinstance(one, KeyRange):
@@ -72,6 +86,8 @@ class Cursor:
                 self._streams.append(
                     _IndexStream(reader, table, one, order, backwards, values, ties, self._merges)
                 )
+            if start is not None:
+                self._streams[-1].start_at(start)
 
     @property
     def done(self) -> bool:
@@ -103,22 +119,25 @@ class Cursor:
 
     def _fill_leading(self, most: int) -> None:
         """Buffer the next `most` rows of many ranges, without reading that many from each."""
+        precedes = gt if self._is_mirrored else lt
         share = max(1, _MERGED_PAGES * most // len(self._streams))
         fills = [partial(stream.fill, share) for stream in self._streams]
         while fills:
             gather(fills)
             by_key = {row[1]: _POSITION(row) for stream in self._streams for row in stream.rows}
-            end = sorted(by_key.values())[most - 1] if len(by_key) >= most else None
+            positions = sorted(by_key.values(), reverse=self._is_mirrored)
+            end = positions[most - 1] if len(by_key) >= most else None
             fills = [
                 partial(stream.fill, min(most, _MERGED_PAGES * len(stream.rows)))
                 for stream in self._streams
                 if stream.rest and len(stream.rows) < most
-                if end is None or _POSITION(stream.rows[-1]) < end
+                if end is None or precedes(_POSITION(stream.rows[-1]), end)
             ]
 
     def _merged(self, most: int | None) -> list[Row]:
         found: dict[Key, Any] = {}
-        for _, key, entry in sorted(chain(*[one.rows for one in self._streams]), key=_POSITION):
+        rows = chain(*[one.rows for one in self._streams])
+        for _, key, entry in sorted(rows, key=_POSITION, reverse=self._is_mirrored):
             if len(found) == most:
                 break
             found[key] = entry
@@ -132,9 +151,26 @@ class _KeyStream:
 
     def __init__(self, reader: Reader, table: TableHandle, wanted: KeyRange, values: bool) -> None:
         self._read = partial(reader.scan if values else reader.keys, table)
-        self._values = values
+        self._values, self._backwards = values, wanted.last
         self.rest: KeyRange | None = wanted
         self.rows: list[tuple[bytes, Key, Any]] = []
+
+    def start_at(self, start: Start) -> None:
+        """Begin with a row, whether or not the range has it."""
+        rest, key = self.rest, start.key
+        assert rest is not None
+        if self._backwards != start.is_mirrored:
+            before = key if rest.before is None else min(rest.before, key)
+            self.rest = rest._replace(before=before, last=True)
+        else:
+            self.rest = rest._replace(after=max(rest.after or "", key), last=False)
+        self._buffer([(key, start.row)])
+
+    def _buffer(self, rows: list[Row]) -> None:
+        if self._backwards:
+            self.rows += [(encode_value(row[0])[0].translate(INVERTED), *row) for row in rows]
+        else:
+            self.rows += [(b"", *row) for row in rows]
 
     def fill(self, most: int | None) -> None:
         rest, size = self.rest, most and most - len(self.rows)
@@ -142,10 +178,7 @@ class _KeyStream:
             return
         page = self._read(rest._replace(limit=size))
         rows: list[Row] = page if self._values else [(key, None) for key in page]
-        if rest.last:
-            self.rows += [(encode_value(row[0])[0].translate(INVERTED), *row) for row in rows[::-1]]
-        else:
-            self.rows += [(b"", *row) for row in rows]
+        self._buffer(rows[::-1] if rest.last else rows)
         if len(rows) != size:
             self.rest = None
         else:
@@ -154,7 +187,10 @@ class _KeyStream:
 
 
 class _Unread(NamedTuple):
-    """A part of an index range. If it `is_whole`, it must be read at once to be sorted."""
+    """A part of an index range. If it `is_whole`, it must be read at once to be sorted.
+
+    In a part that is read `backwards`, ties are in the opposite direction of the other entries.
+    """
 
     range: IndexRange
     backwards: bool
@@ -185,16 +221,46 @@ class _IndexStream:
         self._reversed = self._end - ties if backwards else 0
         self.rest = [_Unread(wanted, backwards and wanted.fixed < self._reversed, is_whole)]
         self.rows: list[tuple[bytes, Key, Any]] = []
+        self._is_mirrored = False
+
+    def start_at(self, start: Start) -> None:
+        """Skip the entries before the one that a row has, or would have in this range."""
+        self._is_mirrored = start.is_mirrored
+        ((part, backwards, is_whole),) = self.rest
+        if is_whole or (entry := self._entry_of(start)) is None:
+            return
+        tie, is_whole = self._tie(entry, self._backwards)
+        beyond, ties = self._split(part, tie, self._backwards)
+        if not self._truncated_prefix(entry):  # whose hash says nothing about the order
+            if start.is_mirrored:
+                ties = ties._replace(high=min(ties.high, entry + b"\0"))
+            else:
+                ties = ties._replace(low=max(ties.low, entry))
+        rest = _Unread(beyond, backwards), _Unread(ties, False, is_whole)
+        self.rest = [unread for unread in rest if unread.range.low < unread.range.high]
+
+    def _entry_of(self, start: Start) -> bytes | None:
+        """Return a row's entry with the range's leading columns, unless it may have several."""
+        index = self._wanted.index
+        parts = index.parts(self._wanted.low)[: self._first]
+        try:
+            for column in index.columns[self._first :]:
+                (value,) = column.values(start.key, start.row, None)
+                parts.append(column.encode(value)[0])
+        except INAPPLICABLE:
+            return None
+        return b"".join([*parts, SEPARATOR, start.key.encode("utf-8", "surrogatepass")])
 
     def fill(self, most: int | None) -> None:
         while self.rest and (most is None or len(self.rows) < most):
             wanted, backwards, is_whole = self.rest[-1]
             # Backwards, one more entry shows whether the last row has further ties.
             size = None if most is None or is_whole else most - len(self.rows) + backwards
+            descends = backwards != self._is_mirrored
             if self._values:
-                page, flags = _read(self._reader, self._table, RowsOf(wanted, size, backwards))
+                page, flags = _read(self._reader, self._table, RowsOf(wanted, size, descends))
             else:
-                question = EntriesOf(wanted, size, backwards)
+                question = EntriesOf(wanted, size, descends)
                 entries, flags = _read(self._reader, self._table, question)
                 page = list(zip(entries, repeat(None)))
             if flags and not all(is_sortable(column, flags) for column in self._columns):
@@ -210,21 +276,33 @@ class _IndexStream:
     ) -> tuple[list[IndexRow], list[_Unread]]:
         """Return the rows of a full page that no unread entry precedes, and the rest."""
         last = page[-1][0]
-        truncated = self._truncated_prefix(last)
-        if not (self._is_ordered and (truncated or backwards)):
-            return page, [_Unread(part.after(last, backwards), backwards)]
-        tie = truncated
-        if backwards:
-            equal = b"".join(part.index.parts(last)[: self._reversed])
-            if not truncated or len(truncated) > len(equal):
-                tie, truncated = equal, b""
-        low, high = max(part.low, tie), min(part.high, successor(tie))
+        tie, is_truncated = self._tie(last, backwards)
+        if not (self._is_ordered and (is_truncated or backwards)):
+            return page, [_Unread(part.after(last, backwards != self._is_mirrored), backwards)]
+        beyond, ties = self._split(part, tie, backwards)
         settled = [row for row in page if not row[0].startswith(tie)]
         if backwards and len(settled) == len(page) - 1:
-            return settled, [_Unread(part._replace(high=high), backwards)]
-        beyond = part._replace(high=low) if backwards else part._replace(low=high)
-        ties = part._replace(low=low, high=high)
-        return settled, [_Unread(beyond, backwards), _Unread(ties, False, bool(truncated))]
+            rest = part._replace(low=min(beyond.low, ties.low), high=max(beyond.high, ties.high))
+            return settled, [_Unread(rest, backwards)]
+        return settled, [_Unread(beyond, backwards), _Unread(ties, False, is_truncated)]
+
+    def _tie(self, entry: bytes, backwards: bool) -> tuple[bytes, bool]:
+        """Return what an entry shares with those that are out of turn, and if that is truncated."""
+        truncated = self._truncated_prefix(entry)
+        if backwards:
+            equal = b"".join(self._wanted.index.parts(entry)[: self._reversed])
+            if not truncated or len(truncated) > len(equal):
+                return equal, False
+        return truncated, bool(truncated)
+
+    def _split(
+        self, part: IndexRange, tie: bytes, backwards: bool
+    ) -> tuple[IndexRange, IndexRange]:
+        """Return the entries that are read after those which start with `tie`, and the latter."""
+        low, high = (min(max(part.low, edge), part.high) for edge in (tie, successor(tie)))
+        descends = backwards != self._is_mirrored
+        beyond = part._replace(high=low) if descends else part._replace(low=high)
+        return beyond, part._replace(low=low, high=high)
 
     def _truncated_prefix(self, entry: bytes) -> bytes:
         """Return an entry up to its first hash that affects the order, or nothing."""
@@ -247,7 +325,7 @@ class _IndexStream:
             rows = [(b"", key_of(entry), row) for entry, row in matches]
         if self._wanted.index.has_items:
             rows = list({row[:2]: row for row in rows}.values())
-        return sorted(rows, key=_POSITION)
+        return sorted(rows, key=_POSITION, reverse=self._is_mirrored)
 
     def _keys_if_in_order(self, entries: Sequence[bytes]) -> Iterable[bytes] | None:
         """Return the sort keys of entries that need no sorting. Only a merge compares them."""

@@ -10,6 +10,8 @@ from somac.frontend import nodes as n
 from somac.frontend.ast_walk import rewrite
 from somac.pages import page_handlers, selections, table_queries, tables, ways
 from somac.pages.syntax import annotated
+from somart.core.queries import execution
+from somart.core.storage.cursor import Start
 from tests.runtime.pages.law.generator import generate
 from tests.runtime.pages.law.reports import ReportTrial
 from tests.runtime.pages.law.sights import Violation
@@ -93,7 +95,12 @@ def any_key(_query, listed):
     return listed
 
 
+def always_mirrored(key, row, _is_mirrored):
+    return Start(key, row, True)
+
+
 PLANTED_BUGS = {
+    "Next reads backwards": (execution, "Start", always_mirrored, "Next"),
     "totals ignore the filters": (tables, "totals_of", totals_of_all_rows, "totals"),
     "all matches ignore them": (selections.Selection, "asked", all_rows_as_matches, "all matches"),
     "an export ignores the policies": (ways.Way, "route", export_as_the_system, "export"),

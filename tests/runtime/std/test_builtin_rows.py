@@ -106,6 +106,8 @@ ARGUMENTS = {
         "without_notice": 'html("tea"), { soma_notice: "tea" }',
         "with_notice": 'redirect("/"), "tea"',
         "draw_chart": '"bars", ["a", "b"], [["x", 1]], [["x", "1"]], {}',
+        "row_position": '24, [17], ["a"], {}',
+        "drop_by_position": ROWS + ', 1, (), ["a"], {}',
         "localize_field": '{ kind: "text", texts: [] }, {}',
         "translate": '"Tea", {} ; "One", "Some", 2, {}',
         "preferred_language": '"de-CH", ["en", "de"]',

@@ -10,7 +10,7 @@ from typing import Protocol, cast
 
 from ...model import query as q
 from ...model.query_plan import Plan, Route
-from ...storage.cursor import Cursor, Group, Row, count, groups
+from ...storage.cursor import Cursor, Group, Row, Start, count, groups
 from ...storage.fetching import gather
 from ...storage.index_folds import Packing, Ranking, Total
 from ...storage.index_questions import FoldOf
@@ -69,16 +69,16 @@ class PreparedRoute:
         """Return the `order` of a `Cursor` over its ranges."""
         return self._order if len(ranges.parts) == 1 else self._merge_order
 
-    def cursor(self, ranges: Ranges, values: bool) -> Cursor:
+    def cursor(self, ranges: Ranges, values: bool, start: Start | None = None) -> Cursor:
         """Return a cursor over the rows of its ranges, or without `values` over their keys."""
         parts, order = ranges.parts, self.order_of(ranges)
         transaction, table = CURRENT.get(), self._table
-        if transaction.is_fetched and not table.log:
+        if transaction.is_fetched and not table.log and start is None:
             values = values and transaction.snapshot is None  # which has decoded them
             rows = fetched_table(transaction, table) if self.is_listed else None
             if rows is not None and (listing := rows.listing(parts, order)) is not None:
                 return cast("Cursor", ListingCursor(transaction, table, listing, values))
-        return Cursor(transaction, table, parts, order, self._backwards, values, self._ties)
+        return Cursor(transaction, table, parts, order, self._backwards, values, self._ties, start)
 
 
 class PreparedQuery:

@@ -3,6 +3,7 @@
 Paging through a table gives the rows that its caller can read and that match, as computed here. The
 count, the totals, the export and "all matches" agree with these, and a selection has no other row.
 With an invalid filter, none of them has any row. Figures and charts have the unfiltered rows.
+Next and Previous lead to the same pages as their numbers.
 """
 
 import csv
@@ -124,12 +125,8 @@ class ReportTrial:
     async def _step(self, report, org, query):
         visible, path = await self._slots("visible"), f"/{org}/{report.slot}"
         expected, address = report.keys(visible, org, query), f"{path}?{urlencode(query)}"
-        first = page = await self._show(address)
-        rows = _rows_of(page)
-        while link := page.document.find(rel="next"):
-            page = await self._show(link["href"])
-            rows += _rows_of(page)
-            self.counts["further pages"] += 1
+        pages = await self._pages(address)
+        rows = [*_rows_of(page) for page in pages]
         keys = [row[0] for row in rows]
         require(sorted(keys) == sorted(expected), f"{self._user} gets other rows at {address}")
         export = await self._show(f"{path}/-/export.csv?{urlencode(query)}")
@@ -141,8 +138,23 @@ class ReportTrial:
             hidden -= set(MARK.findall(address))
         require(not hidden, f"the export of {address} shows the hidden texts {hidden}")
         if rows:
-            self._check_totals(page, rows)
-            await self._check_selection(report, org, query, first, keys)
+            self._check_totals(pages[-1], rows)
+            await self._check_selection(report, org, query, pages[0], keys)
+
+    async def _pages(self, address):
+        """Return the pages to which Next leads, after comparing the other ways to them."""
+        pages = [await self._show(address)]
+        while link := pages[-1].document.find(rel="next"):
+            page = await self._show(link["href"])
+            by_number = await self._show(f"{address}&page={len(pages) + 1}")
+            require(_rows_of(page) == _rows_of(by_number), f"Next to {page.address} misses rows")
+            previous = await self._show(page.document.find(rel="prev")["href"])
+            is_same = _rows_of(previous) == _rows_of(pages[-1])
+            require(is_same, f"Previous to {previous.address} misses rows")
+            pages.append(page)
+            self.counts["further pages"] += 1
+            self.counts["positions"] += ("_at=" in page.address) + ("_at=" in previous.address)
+        return pages
 
     async def _check_summary(self, report, org):
         visible = await self._slots("visible")
