@@ -378,9 +378,9 @@ export_cell(value: Any, locale: Map) -> Any
 draw_chart(kind: PlainString, labels: List, rows: List<List>, shown: List<List>, locale: Map) -> Any
     -     ----- --- late localizes escapes prints polls-on-items
 row_position(number: Int, key: List, values: List, query: Map) -> String
-    -     ----- --- late prints
-drop_by_position(rows: List, count: Int, position: Any, fields: List<String>, query: Map) -> List
-    some  ----- --- late orders
+    -     --C-- --- late prints
+drop_by_position(rows: List, count: Int, position: Any, fields: List, query: Map) -> List
+    some  --C-- --- late orders
 localize_field(field: Map, locale: Map) -> Map
     -     ----- --- late localizes picks
 translate(text: String, locale: PlainString | Map | ()) -> String

@@ -224,6 +224,8 @@ class Operations:
     def _applied(
         self, name: str, builtin: Builtin | None, args: list[Value], results: list[Value]
     ) -> Value:
+        if name == "drop_by_position":  # its position comes from the request, but guards nothing
+            name, args = "drop", args[:2]
         result = _pure(name, builtin, args, results)
         if builtin and args and items_of(builtin.name, len(args)) is Items.SOME:
             self._supersets[result.digest] = self._supersets.get(args[0].digest, args[0])
