@@ -93,6 +93,7 @@ PROGRAM = ProgramSpec(
         "PageView": 'A frame for one request. `query` lacks the transient parameters, whose names begin with `_`,\nexcept for those that say how to read the others.\n`back` is `_back=…` with the query to return to, or "". `done` is what `Ui.back` was given,\nand `moved` names the parameter that `earlier_page` has just lowered. `reader` is a digest of\nthe user, by which the script keeps one user\'s unsaved text from the next.',
         "TableColumn": "`sort` is the value of the parameter `sort` that orders the table by this column.",
         "TableRow": "A click on the row leads to its `link`. With a `key`, it has a box for the table's `selection`.",
+        "TablePlace": "The components of a row's key in its slot, and its fields by which the table can be sorted.",
         "HistoryChange": "Pass `old` and `new` through `display_cell`.",
         "HistoryEntry": '`action` is "created", "changed", "deleted" or "gap". Pass `at` through `display_cell`.',
     },
