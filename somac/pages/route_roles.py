@@ -25,7 +25,6 @@ Roles = frozenset[Role] | None
 """None stands for every role."""
 
 _WORK = Effect.CHANGES & ~Effect.NEXT_ID | Effect.NETWORK | Effect.PYTHON | Effect.DELEGATE
-_RESPONSES = ("redirect", "response", "html")
 _DEEPEST_CALL = 4
 
 
@@ -56,8 +55,9 @@ class _RouteRoles:
     def _own(self, node: n.Node) -> Roles:
         if helper := self._helper(node):
             return helper.able(helper._body.block)
-        if isinstance(node, n.Call) and node.name in _RESPONSES:  # it is useful without a change
-            return None
+        match node:
+            case n.Call("redirect" | "response" | "html"):  # it is useful without a change
+                return None
         if any(operation.effects & _WORK for operation in self._effects.within(self._body, [node])):
             return self._admitted(node)
         return frozenset()
