@@ -45,10 +45,19 @@ def page(site):
 def test_the_server_accepts_each_example(site, page):
     order, patch = page.select("form")
     for form in (order, patch):
-        sent = form["data-method"], form["data-path"], form.textarea.text
+        example = form.select_one(".example") or form.textarea
+        sent = form["data-method"], form["data-path"], example.text
         answer = site.ask(*sent, {"Content-Type": form["data-media"]})
         assert answer.status == 200, answer.body
-    assert list(json.loads(patch.textarea.text)) == ["title", "done"]
+    assert list(json.loads(patch.select_one(".example").text)) == ["title", "done"]
+
+
+def test_the_body_of_a_patch_starts_empty(page):
+    assert json.loads(page.select("form")[1].textarea.text) == {}
+    program = """cell type Note { title: String }
+        cell Notes { on edit(change: Patch<Note>) [PUT "/note"] { 1 } }"""
+    page = BeautifulSoup(Served(program).ask("GET", "/docs").body, "html.parser")
+    assert json.loads(page.textarea.text) == {}
 
 
 def test_only_a_doc_comment_is_a_summary(page):

@@ -23,6 +23,8 @@ _ASSETS = Path(__file__).parent / "assets"
 _STYLE = theme_style() + (_ASSETS / "docs.css").read_text("utf-8")
 _SCRIPT = (_ASSETS / "docs.js").read_text("utf-8")
 _METHOD_COLORS = {"get": "ok", "post": "post", "delete": "bad"}
+_PATCH_TYPE = "#/components/schemas/PatchOf"
+"""How a reference to a `Patch<…>` begins."""
 _DIGEST = b64encode(sha256(_SCRIPT.encode()).digest()).decode()
 _POLICY = (
     f"default-src 'none'; style-src 'unsafe-inline'; script-src 'sha256-{_DIGEST}'; "
@@ -119,7 +121,7 @@ def _operation(path: str, method: str, operation: Json, document: Json) -> str:
     )
     content = operation.get("requestBody", {}).get("content", {})
     if media := _media_type(content):
-        fields += _body(media, content[media]["schema"], document)
+        fields += _body(media, content[media]["schema"], document, method == "patch")
     responses = "".join(
         f"<tr><td><code>{escape(status)}</code></td>"
         f"<td>{_describe_response(response, document)}</td></tr>"
@@ -157,17 +159,26 @@ def _result(operation: Json, document: Json) -> str:
     return ""
 
 
-def _body(media: str, schema: Json, document: Json) -> str:
+def _body(media: str, schema: Json, document: Json, is_patch: bool) -> str:
+    """Return the controls of a body. Those of a patch start empty, or they would overwrite data."""
     if media != JSON_TYPE:
+        fields = schema["properties"]
+        if is_patch:
+            fields = {name: {**field, "default": None} for name, field in fields.items()}
         return "".join(
             _input(name, "form", field, name in schema["required"], document)
-            for name, field in schema["properties"].items()
+            for name, field in fields.items()
         )
     example = _example(schema, document)
-    rows = example.count("\n") + 1
+    text, note, below = example, "as JSON", ""
+    if is_patch or schema.get("$ref", "").startswith(_PATCH_TYPE):
+        text = "[\n  \n]" if example.startswith("[") else "{\n  \n}"
+        note = "as JSON with only the fields to change"
+        below = f'<h3>Example with all fields</h3><pre class="example">{example}</pre>'
+    rows = text.count("\n") + 1
     return (
-        f"<label>Body <small>{_type(schema)}, as JSON</small>"
-        f'<textarea name="body" rows="{rows}" spellcheck="false">{example}</textarea></label>'
+        f"<label>Body <small>{_type(schema)}, {note}</small>"
+        f'<textarea name="body" rows="{rows}" spellcheck="false">{text}</textarea></label>{below}'
     )
 
 

@@ -34,9 +34,10 @@ function indented(json) {
 }
 // The `path` of a problem has the names under which the body was sent.
 function problemsIn(json) {
-  const { fields } = JSON.parse(json) ?? {};
+  const { fields, error } = JSON.parse(json) ?? {};
   if (!Array.isArray(fields)) return "";
-  return fields.map(({ path, field, wanted }) => `${path?.join(".") || field}: expected ${wanted}\n`).join("") + "\n";
+  const message = ({ code, wanted }) => code === "custom" && typeof error === "string" ? error : `expected ${wanted}`;
+  return fields.map(problem => `${problem.path?.join(".") || problem.field}: ${message(problem)}\n`).join("") + "\n";
 }
 async function contentOf(response, form) {
   const type = response.headers.get("Content-Type") ?? "", disposition = response.headers.get("Content-Disposition") ?? "";
@@ -59,6 +60,7 @@ for (const form of document.forms) form.addEventListener("submit", async event =
   if (form.ariaBusy === "true") return;
   const shown = form.querySelector("output"), stop = new AbortController();
   form.ariaBusy = "true";
+  if (form.dataset.login) key.value = ""; // if it fails, nothing is sent as the previous user
   shown.textContent = "Waiting for the response…";
   try {
     const response = await fetch(requestOf(form, stop.signal));
