@@ -94,6 +94,14 @@ def resume_run(app: App, job: Job) -> None:
         cause.audience = admitted.owner
 
 
+def note_failed_attempts(app: App, job: Job) -> None:
+    """Keep the failures of a step's job in its run's timeline, as the job is about to succeed."""
+    owner = run_of(app, job) if is_generated(job.handler) else None
+    flow = owner and app.workflows and app.workflows.by_name.get((owner.cell, owner.workflow.name))
+    if owner and flow and owner.step and flow.step_of(job.args[0]) == owner.step:
+        flow.retried(job.args[0], job.tried, job.error)
+
+
 def failure_of(app: App, job: Job, error: SomaError) -> dict[str, Value]:
     """Return the failure for an error of a job's handler or its commit.
 

@@ -496,6 +496,11 @@ class Workflow:
         self._note_failure(run, reason)
         self._warn(run, "has failed at", reason)
 
+    def retried(self, run: Value, attempts: int, last_error: str) -> None:
+        """Record the failed attempts of a step. An operator's retry resets their number to 0."""
+        count = f"{attempts} attempts failed, the last" if attempts > 1 else "an attempt failed"
+        self._note_failure(run, f"{count}: {self._reason({'error': last_error})}")
+
     def _reason(self, error: Value) -> str:
         if self.spec.secret or self.table.handle.rules.encrypted:  # a message may quote a variable
             return f"status {error.get('status', 'unknown')}; its message may hold encrypted data"
