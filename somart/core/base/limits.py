@@ -749,7 +749,7 @@ GRACE_SECONDS = 30.0
 """How long running jobs may continue at shutdown, unless `[serve] grace` overrides it."""
 
 JOB_STATUS_MS = 24 * 3_600_000
-"""How long `job_status` knows a unique job that has ended."""
+"""How long the outcome of a unique job is kept, and that of one that an operator has retried."""
 
 JOB_RESULT_CHARS = 1024 * 1024
 """The largest result that `job_status` keeps. Larger ones belong in a slot."""
@@ -763,8 +763,9 @@ JOB_DUE_YEARS = 300
 CALLS_SHOWN = 1_000
 """Maximum jobs that a node lists for an operator. The rest appear once these are resolved."""
 
-DEAD_JOBS_SHOWN = 10
-"""The dead-lettered jobs on one page of the dashboard."""
+FAILING_JOBS_SHOWN = 10
+OUTCOMES_PER_REQUEST = 100
+"""The jobs on one page of the dashboard, and the retried ones that it can ask about at once."""
 
 ARGUMENT_SHOWN = 80
 """Characters of each argument shown in that list."""
@@ -963,6 +964,12 @@ SCAN_ROWS = 50_000
 SCAN_SECONDS = 2.0
 SCAN_PAGE_ROWS = 100
 """What one search of the support page may read, and the rows after which it lets requests run."""
+
+ROWS_RESTORED = 10_000
+"""The rows that the support page restores with their parent, which must fit one transaction."""
+
+DELETION_MS = 3_600_000
+"""How far apart the deletions of a row and of its children can be, to be restored together."""
 
 SORTED_BY_DEFAULT = 2_000
 """The support page lists Int keys in numeric order up to this many, since that takes a scan."""

@@ -8,6 +8,7 @@ A row's key begins with its kind:
 * `o`: the last sequence number of a concurrency key (`txn/outbox/job_order.py`).
 * `r`: a runner, which is one process's registration and lease.
 * `p`: the retry state of a job whose own row must not be written, as its memory is merged.
+* `w`: a job that an operator has retried, and then its outcome (`job_outcomes.py`).
 """
 
 from collections.abc import Callable, Iterable

@@ -36,6 +36,7 @@ from ..txn.outbox.job_status import record_end
 from ..txn.transaction import CURRENT, fetched, repeatable
 from ..values import Value, text
 from ..values.masking import mask
+from .job_outcomes import record_outcome, watch
 from .outbox_feed import JobRef
 from .transactions import transact
 lazy from ..executor.app import App
@@ -73,24 +74,24 @@ async def list_jobs(app: App) -> dict[str, Any]:
 
 
 async def jobs_of_handler(app: App, handler: str, skipped: int) -> dict[str, Any]:
-    """Return a page of the dead-lettered jobs of `Cell.handler`, oldest first. Raises SomaError.
+    """Return a page of the failing jobs of `Cell.handler`, the dead ones first. Raises SomaError.
 
-    It has the ids of all that are `dead` or `pending`, unless too many are, and it is `partial`.
+    It has the ids of all that are `dead` or `retrying`, unless too many are, and it is `partial`.
     """
     jobs, is_partial = list[tuple[JobRef, Job]](), False
     for table in app.outboxes.values():
-        for is_stopped in (True, False):
-            rows = await _listed(app, table, is_stopped)
-            is_partial |= len(rows) >= limits.CALLS_SHOWN
-            jobs += ((JobRef(table, key), decode_job(entry.value)) for key, entry in rows)
-    own = sorted((item for item in jobs if _is_of(handler, item[1])), key=lambda x: x[1].made)
-    dead = [(ref, job) for ref, job in own if job.is_dead]
-    page = dead[skipped : skipped + limits.DEAD_JOBS_SHOWN]
+        for stopped in (True, False):
+            failed = await hinted(app.engine, partial(failed_jobs, table=table, stopped=stopped))
+            is_partial |= not failed.complete
+            jobs += ((JobRef(table, key), decode_job(entry.value)) for key, entry in failed.rows)
+    own = [(ref, job) for ref, job in jobs if _is_of(handler, job)]
+    own.sort(key=lambda item: (not item[1].is_dead, item[1].made))
+    page = own[skipped : skipped + limits.FAILING_JOBS_SHOWN]
     return {
         "jobs": [_describe_job(app, ref, job) | _run_of(app, job) for ref, job in page],
-        "page_size": limits.DEAD_JOBS_SHOWN,
-        "dead": [job_id_of(ref.key) for ref, _ in dead],
-        "pending": [job_id_of(ref.key) for ref, job in own if not job.is_dead],
+        "page_size": limits.FAILING_JOBS_SHOWN,
+        "dead": [job_id_of(ref.key) for ref, job in own if job.is_dead],
+        "retrying": [job_id_of(ref.key) for ref, job in own if not job.is_dead],
         "partial": is_partial,
     }
 
@@ -138,13 +139,42 @@ async def retry_jobs(app: App, mark: str, by: str = OPERATOR) -> int:
     return await _update_jobs(app, mark, partial(_requeued, app), AGAIN, by)
 
 
-async def retry_handler_jobs(app: App, handler: str, by: str) -> int:
-    """Requeue the dead-lettered jobs of `Cell.handler`, and return their number."""
+async def rerun_jobs(app: App, are_dead: bool, mark: str, handler: str, by: str) -> list[str]:
+    """Requeue dead-lettered jobs, or else end the backoff of jobs. Return their ids.
 
-    def requeued(job: Job) -> Job:
-        return _requeued(app, job) if _is_of(handler, job) else job
+    This applies to the job with id `mark`, or to all of `Cell.handler`. The first
+    `limits.CALLS_SHOWN` of them record their outcomes.
+    """
+    ids: list[str] = []
 
-    return await _update_jobs(app, "", requeued, AGAIN, by)
+    def rerun(ref: JobRef, job: Job) -> Job:
+        if not (mark or _is_of(handler, job)):
+            return job
+        changed = _requeued(app, job) if are_dead else _hurried(app, job)
+        if changed is job or len(ids) >= limits.CALLS_SHOWN:
+            return changed
+        watch(app, ref, changed)
+        return replace(changed, watched=True)
+
+    for owner, table in app.outboxes.items():
+        for key in await (_dead_letters if are_dead else _retrying)(app, table):
+            if mark in ("", job_id_of(key)):
+                ref = JobRef(table, key)
+                update = partial(_update, app, owner, ref, partial(rerun, ref), AGAIN, by, are_dead)
+                if await transact(app, owner, update):
+                    ids.append(job_id_of(key))
+    return ids
+
+
+async def _retrying(app: App, table: TableHandle) -> list[Key]:
+    failed = await hinted(app.engine, partial(failed_jobs, table=table, stopped=False))
+    return [key for key, _ in failed.rows]
+
+
+def _hurried(app: App, job: Job) -> Job:
+    """End a job's backoff. One that is due may be running, and its row must stay as it is."""
+    now = app.engine.clock()
+    return job if job.is_dead or job.due <= now else replace(job, due=now)
 
 
 def _requeued(app: App, job: Job) -> Job:
@@ -162,12 +192,7 @@ async def retry_run(app: App, workflow: WorkflowSpec, run: str, by: str) -> int:
 
 async def hurry_run(app: App, workflow: WorkflowSpec, run: str, by: str) -> int:
     """End the backoff of a run's jobs, and return their number. Their attempts still count."""
-
-    def hurried(job: Job) -> Job:
-        now = app.engine.clock()
-        return job if job.is_dead or job.due <= now else replace(job, due=now)
-
-    return await _update_run(app, workflow, run, hurried, by)
+    return await _update_run(app, workflow, run, partial(_hurried, app), by)
 
 
 async def _update_run(app: App, workflow: WorkflowSpec, run: str, change: _Change, by: str) -> int:
@@ -299,6 +324,7 @@ def _update(
         run = JobRun(app.status_tables.get(ref[0]), ref.key)
         run.delete(run.position(transaction))
         record_end(app, ref, replace(job, stage=CALL, cancelled=CANCELLED))
+        record_outcome(app, ref, job, deleted_by=by)
     transaction.write(*ref, None if changed is None else job_entry(ref.key, changed))
     app.operator_actions.note(owner, QUEUE, f"{job.cell}.{job.handler}", action, by)
     return True

@@ -21,7 +21,14 @@ from ..errors import SomaError
 from ..executor.concealment import shown_error, without_values
 from ..executor.file_transfer import FileScope
 from ..executor.job_binding import arguments_for, cell_of, find_handler, named_arguments
-from ..executor.workflow_jobs import admission_of, expiry_check, failure_of, resume_run, run_of
+from ..executor.workflow_jobs import (
+    admission_of,
+    expiry_check,
+    failure_of,
+    note_failed_attempts,
+    resume_run,
+    run_of,
+)
 from ..migrations.converter import RowFailure
 from ..model.error_location import trace_lines
 from ..model.retry_policy import DEFAULT, FAILED
@@ -39,7 +46,15 @@ from ..txn.outbox.job_failures import (
     is_settled,
     outside_result,
 )
-from ..txn.outbox.job_outbox import CALL, CANCELLED_LATE, WITHDRAWN, Job, job_id_of, public_error
+from ..txn.outbox.job_outbox import (
+    CALL,
+    CANCELLED_LATE,
+    FAILURE,
+    WITHDRAWN,
+    Job,
+    job_id_of,
+    public_error,
+)
 from ..txn.outbox.job_runs import JobRun
 from ..txn.outbox.job_status import record_end, status_row
 from ..txn.outcomes.call_metrics import is_rejection
@@ -49,6 +64,7 @@ from ..values import Value
 from ..values.masking import secrets_in
 from ..values.string_format import excerpt
 from .job_batches import JobBatches
+from .job_outcomes import record_outcome
 from .transactions import commit, resolved
 lazy from ..executor.app import App
 lazy from ..executor.transaction_loop import Body
@@ -355,6 +371,8 @@ class RunningJob:
             if not await fetched(remove):
                 return None
             await fetched(resume_run, self._app, job)
+            if self.job.error and job.stage != FAILURE:  # a step records its last failure itself
+                await fetched(note_failed_attempts, self._app, self.job)
             result = await resolved(method(*args))
             warnings.extend(self._app.workflows.warnings() if self._app.workflows else ())
             return await self._accept(job, result)
@@ -431,6 +449,7 @@ class RunningJob:
         )
         if is_removed := self._settle(None):
             self._batch_rows.delete(position)
+            record_outcome(self._app, self.ref, job)
         if is_removed and has_status:
             record_end(self._app, self.ref, job)
         return is_removed

@@ -114,8 +114,10 @@ def test_text_selection_survives_a_refresh(page: Page) -> None:
     timer = page.locator("#todo li").filter(has_text="every 1 s")
     timer.wait_for()  # a selection would keep it from appearing
     page.evaluate("getSelection().selectAllChildren(document.querySelector('#todo li'))")
+    expect(page.locator("#age")).to_have_text("paused where text is selected")
     marked, counted = page.evaluate("getSelection().toString()"), timer.inner_text()
-    while not page.evaluate("waits"):  # until an update is deferred
+    now = page.evaluate("state.now")
+    while page.evaluate("state.now") < now + 2000:  # until the timer has failed again
         page.wait_for_timeout(100)
     assert page.evaluate("getSelection().toString()") == marked
     assert timer.inner_text() == counted

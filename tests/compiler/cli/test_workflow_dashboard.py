@@ -205,9 +205,10 @@ def test_the_timeline_offers_a_hand_over(teams):
     expect.set_options(timeout=30_000)
     with opened_browser() as browser:
         page = browser.new_page()
-        page.on("dialog", lambda dialog: dialog.accept('{"user": "bob"}'))
         page.goto(f"{teams.url}/__soma/")
         sign_in(page, teams.key)
         page.locator("#todo").get_by_role("button", name="2", exact=True).click()
         page.get_by_role("button", name="Hand over").click()
+        page.get_by_role("dialog").get_by_label("User").fill("bob")
+        page.keyboard.press("Enter")
         expect(page.get_by_role("list", name="Timeline")).to_contain_text("handed over to bob")

@@ -104,7 +104,7 @@ def test_a_dead_letter_job_is_retried(at_the_desk: Callable[[Test], None]) -> No
         key = stopped(await desk.state())
         await desk.client.json("POST", "/unlock")
         done = await desk.act({"do": "retry", "key": key}, desk.shows("ann"))
-        assert done == (200, {"done": "The job will be retried."})
+        assert done == (200, {"done": "The job will be retried.", "count": 1, "watched": [key]})
         state = await desk.until(lambda state: not calls(state))
         assert state["stored"] == {"waiting": 0}
         assert "Till.pay tried again by ann" in state["changes"][0]["what"]

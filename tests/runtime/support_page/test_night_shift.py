@@ -106,7 +106,7 @@ def test_dead_jobs_are_named_paged_and_retried_together(page, desk):
     sign_in(page, desk, "rita", "/__soma/")
     expect(page.locator("#todo")).to_contain_text("12 jobs")
     press(page, "Show jobs")
-    queue = page.get_by_role("region", name="Dead-letter queue")
+    queue = page.get_by_role("region", name="Failing jobs")
     expect(queue.get_by_role("listitem")).to_have_count(10)
     expect(queue.get_by_role("button")).to_have_text(["Next", "Close"])
     expect(page.get_by_role("button", name="Pause")).to_have_count(0)

@@ -12,6 +12,7 @@ from somac.data.migration_check import compare
 from somart.core.base import limits
 from somart.core.bus.program_fingerprint import digests_of
 from somart.core.context.call_context import BY_HAND, SYSTEM, call_scope
+from somart.core.errors import SomaError
 from somart.core.jobs.history_upkeep import upkeeps_of
 from somart.core.operations.dashboard.support_api import Operator, respond
 from somart.core.storage.rows import TableEntry
@@ -368,3 +369,60 @@ def test_a_restored_row_keeps_the_state_that_an_earlier_release_has_left(tmp_pat
         assert call(app, "state_of", 1) == "paid"
         undo(app, "1")
         assert (stored(app, "kept"), call(app, "state_of", 1)) == ({"1": 5}, "paid")
+
+
+FAMILY = """
+cell type Team { code: String, owner: String? }
+cell type Task { team: String }
+cell type Seat { team: Int }
+cell type Pin { task: Int? }
+cell Shop {
+    memory {
+        kept: Map<Int, Team> [persistent, versioned, unique(code)]
+        tasks: Map<Int, Task> [persistent, versioned, references(team -> kept.code, cascade)]
+        seats: Map<(Int, String), Seat> [persistent, versioned, references(team -> kept, cascade)]
+        pins: Map<Int, Pin> [persistent, versioned, references(task -> tasks, set_null)]
+    }
+    rule "the owner has a seat" for (id, t) in kept { t.owner == () || seats.has((id, t.owner)) }
+    state work [rows(tasks)] { initial: open  open -> done }
+    on found(id: Int, code: String) {
+        kept.set(id, { code, owner: "ann" })
+        seats.set((id, "ann"), { team: id })
+    }
+    on add(id: Int, team: String) { tasks.set(id, { team }) }
+    on pin(id: Int, task: Int) { pins.set(id, { task }) }
+    on finish(id: Int) { transition(id, "done") }
+    on state_of(id: Int) { get_status(id) }
+    on remove(id: Int) { kept.delete(id) }
+}"""
+
+
+def delete_family(app):
+    """Delete team 1 with its tasks 1 to 4, of which the first is done and pinned twice."""
+    for team, code in ((1, "a"), (2, "b")):
+        call(app, "found", team, code)
+    for task in range(1, 6):
+        call(app, "add", task, "a" if task < 5 else "b")
+    for handler, *args in (("finish", 1), ("pin", 1, 1), ("pin", 2, 1), ("remove", 1)):
+        call(app, handler, *args)
+
+
+def test_a_cascade_is_undone_except_where_rows_have_changed_since(tmp_path, monkeypatch):
+    monkeypatch.setattr(limits, "VERSION_SCAN_KEYS", 2)
+    with opened(FAMILY, tmp_path) as app:
+        delete_family(app)
+        call(app, "add", 2, "b")
+        call(app, "pin", 2, 5)
+        undo(app, "1")
+        assert [task["team"] for task in stored(app, "tasks").values()] == [*"abaab"]
+        assert [pin["task"] for pin in stored(app, "pins").values()] == [1, 5]
+        assert (len(stored(app, "seats")), call(app, "state_of", 1)) == (2, "done")
+
+
+def test_too_large_a_cascade_is_not_undone_in_part(tmp_path, monkeypatch):
+    monkeypatch.setattr(limits, "ROWS_RESTORED", 3)
+    with opened(FAMILY, tmp_path) as app:
+        delete_family(app)
+        with pytest.raises(SomaError, match="too many rows were deleted with this one"):
+            undo(app, "1")
+        assert ([*stored(app, "kept")], [*stored(app, "tasks")]) == (["2"], ["5"])

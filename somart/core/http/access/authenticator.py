@@ -83,6 +83,7 @@ class Authenticator:
         self._takes_bearer = bool(credentials.tokens or credentials.keys or has_opaque_tokens)
         self._token_pattern = _OPAQUE if has_opaque_tokens else _JWT_OR_KEY
         self.has_providers = bool(credentials.tokens and credentials.tokens.providers)
+        self.has_keys = credentials.keys is not None
         self._claims = claims
         self._has_typed_claims = type(claims) is not Type
         self._program = re.sub(r"[^A-Za-z0-9_-]", "_", program)

@@ -30,7 +30,9 @@ def _part(name: str) -> str:
     return (PARTS / name).read_text("utf-8")
 
 
-def dashboard_page(spec: ProgramSpec, served: str, state: str, viewer: str) -> Response:
+def dashboard_page(
+    spec: ProgramSpec, served: str, state: str, viewer: str, takes_keys: bool = True
+) -> Response:
     """Return the dashboard page with its first `state` and its `viewer`, both as JSON."""
     version = spec.manifest.version
     values = {
@@ -40,16 +42,22 @@ def dashboard_page(spec: ProgramSpec, served: str, state: str, viewer: str) -> R
         "cells": "".join(_cell(spec, cell, cell.soma_name == served) for cell in spec.live),
         "state": state.replace("<", "\\u003c"),
         "viewer": viewer.replace("<", "\\u003c"),
+        "login": _login(takes_keys),
         "data": labelled(data_block(spec)),
     }
     return _page("page.html", _part("page.css"), _part("page.js"), values)
 
 
-def support_page(status: int = 200) -> Response:
-    """Return the support page. It says nothing about the program until an operator signs in."""
-    page = _page("support.html", _part("page.css") + _part("support.css"), _part("support.js"), {})
+def support_page(takes_keys: bool, status: int = 200) -> Response:
+    """Return the support page. Until an operator signs in, it says only whether it `takes_keys`."""
+    style, values = _part("page.css") + _part("support.css"), {"login": _login(takes_keys)}
+    page = _page("support.html", style, _part("support.js"), values)
     page.status = status
     return page
+
+
+def _login(takes_keys: bool) -> str:
+    return "key" if takes_keys else "session"
 
 
 def _page(template: str, style: str, script: str, values: dict[str, str]) -> Response:
@@ -71,7 +79,7 @@ def _page(template: str, style: str, script: str, values: dict[str, str]) -> Res
     return Response(200, content.encode("utf-8", "replace"), HTML_TYPE, headers)
 
 
-_FIELD = re.compile(r"\{(title|program|build|cells|state|viewer|data|style|script)\}")
+_FIELD = re.compile(r"\{(title|program|build|cells|state|viewer|login|data|style|script)\}")
 
 
 def _digest(text: str) -> str:

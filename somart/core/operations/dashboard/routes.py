@@ -16,11 +16,12 @@ from typing import Any
 
 import trio
 
+from ...base import limits
 from ...base.log_escaping import printable
 from ...context.call_context import OPERATOR, OPERATOR_ROLE, READ_ONLY_OPERATOR, Identity
 from ...errors import SomaError, as_soma_error
 from ...executor.node_events import build_of
-from ...executor.operator_actions import AGAIN, DROPPED, QUEUE, TIMER, manual_transition
+from ...executor.operator_actions import DROPPED, QUEUE, TIMER, manual_transition
 from ...executor.workflow_jobs import workflow_named
 from ...http.access.authenticator import Authenticator, Caller
 from ...http.messages.body_parsing import decode_percent, parse_query
@@ -35,11 +36,11 @@ from ...jobs.job_admin import (
     hand_over_run,
     hurry_run,
     jobs_of_handler,
-    retry_handler_jobs,
-    retry_jobs,
+    rerun_jobs,
     retry_run,
 )
 from ...jobs.job_commands import JOB_CHANGES, LIST
+from ...jobs.job_outcomes import outcomes_of
 from ...model.program_spec import AccessPolicy, HandlerInfo
 from ...model.step_labels import with_labels
 from ...model.workflow_spec import FAILED
@@ -79,10 +80,12 @@ _READERS = HandlerInfo(
     access=AccessPolicy(roles=(OPERATOR_ROLE, READ_ONLY_OPERATOR)),
 )
 _SAME_HOST = CorsPolicy(())
+_JOB_ID = re.compile(r"[!-~]{1,100}")
 _SECONDS = 1.0
 """Interval between state updates on an event stream."""
 _WATCHERS = 32
 """Maximum number of concurrent event streams; each one costs some work every second."""
+_NOT_DEAD = "No such job is in the dead-letter queue."
 _NO_STORE = (("Cache-Control", "no-store"),)
 
 
@@ -110,6 +113,8 @@ class Dashboard:
         self._app = app
         self._served = served
         self._gate = gate
+        self._takes_keys = gate.has_keys or gate.has_providers
+        """Whether the login form can work. A provider's token may stand for a key."""
         self._disclosure = disclosure
         self._cluster = cluster
         self._unready = unready
@@ -130,7 +135,7 @@ class Dashboard:
     async def respond(self, name: str, exchange: Exchange) -> Response:
         """Handle a request to the route `name`. Raises RequestRejected."""
         if name == SUPPORT_PAGE:
-            return support_page()
+            return support_page(self._takes_keys)
         if name == LOGIN:
             return await self._log_in(exchange)
         is_own = name == PAGE or not _is_from_another_origin(exchange.request)
@@ -161,23 +166,30 @@ class Dashboard:
         except RequestRejected:
             if b"text/html" not in exchange.request.headers.get(b"accept", b""):
                 raise
-            return support_page(403)
+            return support_page(self._takes_keys, 403)
         viewer: Json = {"user": None, "may_write": False, "has_login": has_login}
         with suppress(RequestRejected):
             caller = self._gate.admit(_READERS, exchange, dashboard=True)
             viewer |= {"user": caller.user or OPERATOR, "may_write": OPERATOR_ROLE in caller.roles}
         await self._refresh_peers(hurried=True)
-        page = dashboard_page(self._app.spec, self._served, await self.state(), to_json(viewer))
+        state, spec = await self.state(), self._app.spec
+        page = dashboard_page(spec, self._served, state, to_json(viewer), self._takes_keys)
         page.headers += self._disclosure.dashboard_cookie(exchange.request)
         return page
 
     async def _details(self, name: str, exchange: Exchange) -> Json:
-        """Return an entity, or the jobs of a handler. Raises RequestRejected."""
+        """Return an entity, a handler's jobs or the outcomes of jobs. Raises RequestRejected."""
         if name.startswith(ENTITY):
             wanted = decode_percent(name.removeprefix(ENTITY))
             self._audit("entity view", exchange, wanted)
             return {"found": await describe_entity(self._app, wanted)}
         query = dict(parse_query(exchange.request.query))
+        if "outcomes" in query:
+            ids = query["outcomes"].split(",")
+            if len(ids) > limits.OUTCOMES_PER_REQUEST or not all(map(_JOB_ID.fullmatch, ids)):
+                reason = f"outcomes takes up to {limits.OUTCOMES_PER_REQUEST} ids of jobs"
+                raise RequestRejected(400, reason, closes=False)
+            return {"outcomes": await outcomes_of(self._app, ids)}
         handler, skipped = query.get("handler", ""), query.get("skip", "0")
         if not re.fullmatch("[0-9]{1,9}", skipped):
             raise RequestRejected(400, "skip must be a number", closes=False)
@@ -369,13 +381,31 @@ class Dashboard:
         except ValueError, AttributeError:
             raise RequestRejected(400, "the body must be a JSON object", closes=False) from None
         try:
-            done = await self._apply_action(wanted, caller.user or OPERATOR)
+            by = caller.user or OPERATOR
+            if wanted["do"] in ("retry", "hurry"):
+                content = await self._rerun_jobs(wanted, by)
+            else:
+                content = {"done": await self._apply_action(wanted, by)}
         except KeyError as error:
             raise RequestRejected(400, f"{error} is missing or unknown", closes=False) from None
         except SomaError as error:
-            return error_reply(as_soma_error(error))
+            rule = error.broken_rule
+            return error_reply(as_soma_error(error), {"violated": rule.title} if rule else None)
         self._latest = (0.0, "")
-        return _json_response(to_json({"done": done}))
+        return _json_response(to_json(content))
+
+    async def _rerun_jobs(self, action: Json, by: str) -> Json:
+        """Retry or hurry the job `key`, or the jobs of a `handler`. Raises KeyError."""
+        are_dead = action["do"] == "retry"
+        key, handler = ("", action["handler"]) if "handler" in action else (action["key"], "")
+        ids = await rerun_jobs(self._app, are_dead, key, handler, by) if key or handler else []
+        if not ids:
+            done = _NOT_DEAD if are_dead else "No such job is waiting for a retry."
+        elif key:
+            done = "The job will be retried."
+        else:
+            done = f"{len(ids):,} {'job' if len(ids) == 1 else 'jobs'} will be retried."
+        return {"done": done, "count": len(ids), "watched": ids[: limits.CALLS_SHOWN]}
 
     async def _apply_action(self, action: Json, by: str) -> str:
         """Apply an action and return a confirmation message.
@@ -383,11 +413,9 @@ class Dashboard:
         Raises KeyError for a missing field or an unknown target, and SomaError if it is rejected.
         """
         app, what = self._app, action["do"]
-        if what == "retry" and "handler" in action:
-            count = await retry_handler_jobs(app, action["handler"], by)
-            return f"{count:,} {'job' if count == 1 else 'jobs'} will be retried."
-        if what in ("retry", "drop"):
-            return await self._review_job(action["key"], what == "retry", by)
+        if what == "drop":
+            is_dropped = action["key"] and await drop(app, action["key"], by)
+            return f"The job was {DROPPED}." if is_dropped else _NOT_DEAD
         cell = app.cells[action["cell"]]
         if what in ("retry run", "hurry run", "abort run", "end run", "hand over run"):
             return await self._review_run(cell, action, by)
@@ -420,18 +448,14 @@ class Dashboard:
             return f"{run} has ended in {state}, without compensation."
         if action["do"] == "hand over run":
             stated = action["user"], action.get("roles"), action.get("claims")
-            request = stated_request(self._app.spec, self._app.codecs, *stated, "hand_over")
+            try:
+                request = stated_request(self._app.spec, self._app.codecs, *stated, "hand_over")
+            except SomaError as error:
+                raise RequestRejected(400, error.message, closes=False) from None
             await hand_over_run(self._app, cell, workflow, run, Identity.of(request), by)
             return f"{run} now acts as {action['user']}."
         is_parked = await retry_run(self._app, workflow, run, by)
         return f"{run} will be retried." if is_parked else f"{run} is not parked."
-
-    async def _review_job(self, key: str, again: bool, by: str) -> str:
-        """Retry or drop one job in the dead-letter queue."""
-        change, state = (retry_jobs, AGAIN) if again else (drop, DROPPED)
-        if not (key and self._app.outboxes) or not await change(self._app, key, by):
-            return "No such job is in the dead-letter queue."
-        return f"The job was {state}." if not again else "The job will be retried."
 
 
 def _check(app: App, cell: Cell, kind: str, name: str) -> None:

@@ -1,7 +1,9 @@
 """The requests of the support page, which are all sent to `POST /__soma/rows`."""
 
+from collections import Counter
 from collections.abc import Callable
-from typing import Annotated, Any, NamedTuple
+from contextlib import suppress
+from typing import Annotated, Any, Literal, NamedTuple
 
 import msgspec
 
@@ -13,6 +15,7 @@ from ...http.messages.message import RequestRejected
 from ...jobs.history_upkeep import HistoryUpkeep
 from ...txn.transaction import CURRENT
 from ...values import text
+from ..support.deleted_children import Child, DeletedChildren
 from ..support.foreign_keys import ForeignKeys
 from ..support.row_editor import (
     Effects,
@@ -80,6 +83,8 @@ class _Restore(_RowRequest, tag="restore"):
     change: str
     version: str | None = None
     confirmed: bool = False
+    children: Literal["none", "cascade", "earlier"] = "cascade"
+    """What a deleted row comes back with. See `DeletedChildren.find`."""
 
 
 _Write = _Save | _Delete | _Add | _Restore
@@ -108,7 +113,7 @@ async def respond(app: App, operator: Operator, body: bytes) -> tuple[int, Json]
     views = app.edit_log.views
     if isinstance(request, _ListSlots):
         who = {"user": operator.name, "may_write": operator.may_write}
-        who["has_login"] = operator.has_login
+        who |= {"has_login": operator.has_login, "name": await _name_of(app, operator)}
         return 200, {"program": app.spec.name, "slots": list(views), **who}
     if (view := views.get(request.slot)) is None:
         raise RequestRejected(404, f"no slot '{printable(request.slot)}'", closes=False)
@@ -129,9 +134,14 @@ async def respond(app: App, operator: Operator, body: bytes) -> tuple[int, Json]
         }
     version = None if isinstance(request, _Add) else request.version
     editor = RowEditor(app, view, request.key, version, operator.name)
-    outcome = await _write(app, editor, request, operator)
+    children, about_children = await _children_to_restore(app, view, request)
+    outcome = await _write(app, editor, request, children, operator)
     if isinstance(outcome, Rejection):
         content: Json = {"error": outcome.error, "fields": outcome.fields}
+        if outcome.links:
+            content["links"] = outcome.links
+        if children:
+            content["has_children"] = True
         if isinstance(request, _Delete) and outcome.foreign_key:
             content |= await _rows_in_the_way(app, view, request.key, outcome.foreign_key)
         return outcome.status, content
@@ -141,7 +151,38 @@ async def respond(app: App, operator: Operator, body: bytes) -> tuple[int, Json]
         "warning": editor.warning,
         "runs": [run._asdict() for run in editor.runs[:_RUNS]],
         "run_count": len(editor.runs),
+        "unversioned": [slot for slot, _, _ in outcome if not views[slot].slot.rules.versioned],
+        **about_children,
     }
+
+
+async def _name_of(app: App, operator: Operator) -> str:
+    """Return the address or the name of an operator who has an account in the program."""
+    view = next(iter(app.edit_log.views.values()), None)
+    if view is not None and not operator.has_login:
+        with suppress(SomaError):  # the page must open while the store is down
+            names = await app.run(view.cell, False, user_names, (app, {operator.name}))
+            return str(names.get(operator.name, operator.name))
+    return operator.name
+
+
+async def _children_to_restore(
+    app: App, view: SlotView, request: _Write
+) -> tuple[list[Child], Json]:
+    """Return the rows that come back with a deleted one, and what the page says about others."""
+    if not isinstance(request, _Restore) or request.version or request.children == "none":
+        return [], {}
+    search = DeletedChildren(app, view, view.slot.row_key(view.parse_key(request.key)))
+    cascade = await search.find(with_earlier=False)
+    unversioned = sorted(search.unversioned)
+    everything = await search.find(with_earlier=True)
+    earlier = _rows_by_slot(everything) - _rows_by_slot(cascade)
+    children = everything if request.children == "earlier" else cascade
+    return children, {"unversioned": unversioned, "earlier": dict(earlier)}
+
+
+def _rows_by_slot(children: list[Child]) -> Counter[str]:
+    return Counter(child.foreign_key.child.name for child in children)
 
 
 async def _rows_in_the_way(app: App, view: SlotView, shown_key: str, foreign_key: str) -> Json:
@@ -257,14 +298,15 @@ def _states(view: SlotView, entity: str) -> list[Json]:
 
 
 async def _write(
-    app: App, editor: RowEditor, request: _Write, operator: Operator
+    app: App, editor: RowEditor, request: _Write, children: list[Child], operator: Operator
 ) -> Effects | Rejection:
     if isinstance(request, _Save):
         action, writing = "row edit", editor.save(request.fields)
     elif isinstance(request, _Add):
         action, writing = "row insertion", editor.save(request.fields)
     elif isinstance(request, _Restore):
-        action, writing = "row restore", editor.restore(request.change, request.confirmed)
+        action = "row restore"
+        writing = editor.restore(request.change, children, request.confirmed)
         if not request.confirmed:
             return await writing
     elif request.confirmed is None:

@@ -1,6 +1,6 @@
 """The step, variables and failing jobs of a workflow's run, for `/__soma/entity/ID`."""
 
-from collections.abc import Callable
+from collections.abc import Callable, Iterator, Mapping
 from typing import Any
 
 from ...base import limits
@@ -16,6 +16,8 @@ lazy from ...txn.cell import Cell
 lazy from ...workflows.run_table import RunRecord
 
 Json = dict[str, Any]
+
+_CLAIM_KINDS = {int: "number", float: "number", bool: "true or false"}
 
 
 async def describe_run(
@@ -59,7 +61,21 @@ async def describe_run(
         _add_failures(workflow, record, history, str if is_concealed else public)
         if flow.has_users and record.caller:
             run["user"] = record.caller["user"] or ""
+            run["claims"] = list(_claim_fields(record.user_claims))
     return {**entity, "history": history, "may_go": [], "run": run}
+
+
+def _claim_fields(claims: Mapping[str, Any], within: tuple[str, ...] = ()) -> Iterator[Json]:
+    """Yield the path and the kind of each claim, for the form of a hand-over."""
+    for name, value in claims.items():
+        if type(value) is dict:
+            yield from _claim_fields(value, (*within, name))
+            continue
+        kind = _CLAIM_KINDS.get(type(value), "string")
+        if type(value) is list:
+            has_numbers = any(type(item) in (int, float) for item in value)
+            kind = "list of numbers" if has_numbers else "list of strings"
+        yield {"path": [*within, name], "kind": kind}
 
 
 def _add_failures(

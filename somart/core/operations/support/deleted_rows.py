@@ -39,13 +39,19 @@ def deletions_among(history: SlotHistory, versions: list[Item]) -> list[Item]:
     return [deletion for deletion, row in zip(deletions, rows, strict=True) if row is None]
 
 
-def restore_with_states(slot: Slot, key: str, store: Callable[[], None]) -> list[str]:
-    """Have `store` restore a deleted row, and give it back its states. Return warnings."""
-    transaction, entity = CURRENT.get(), unescaped(key)
+def last_version(slot: Slot, key: str) -> Item | None:
+    """Return the newest version of the row under a stored key."""
     assert slot.history is not None
+    versions = CURRENT.get().scan(slot.history.table, newest(row_prefix(unescaped(key)), 1))
+    return versions[0] if versions else None
+
+
+def restore_with_states(
+    slot: Slot, key: str, states: dict[str, str] | None, store: Callable[[], object]
+) -> list[str]:
+    """Have `store` restore a deleted row, and give it back its `states`. Return warnings."""
+    transaction, entity = CURRENT.get(), unescaped(key)
     assert transaction.cause is not None
-    last = transaction.scan(slot.history.table, newest(row_prefix(entity), 1))
-    states = last[0][1].value.get("states") if last else None
     # Release 0.9.0 recorded none. Any state that it has left behind is still the row's own.
     transaction.cause.moves_rows = states is None
     store()

@@ -4,7 +4,7 @@ from typing import Any, NamedTuple
 
 from ...base.secret_text import MASK
 from ...executor.audit.slot_view import KEY, Fields, SlotView, display_text, value_at
-from ...model.rule_spec import FOREIGN_KEY
+from ...model.rule_spec import FOREIGN_KEY, RuleSpec
 from ...values import Value
 lazy from ...executor.app import App
 
@@ -20,6 +20,7 @@ class ForeignKey(NamedTuple):
     path: str
     parent: SlotView
     target: str
+    rule: RuleSpec
 
 
 class ForeignKeys:
@@ -28,12 +29,12 @@ class ForeignKeys:
     def __init__(self, app: App, view: SlotView) -> None:
         declared = _declared(app)
         self.outgoing = [reference for reference in declared if reference.child is view]
-        self._incoming = [reference for reference in declared if reference.parent is view]
+        self.incoming = [reference for reference in declared if reference.parent is view]
 
     def parents(self, key: Value, fields: Fields) -> dict[str, Link]:
         """Return the links to the rows that a masked row refers to, by the referring path."""
         links = {}
-        for _, _, path, parent, target in self.outgoing:
+        for _, _, path, parent, target, _ in self.outgoing:
             if link := _link(parent, target, value_at(path, key, fields)):
                 links[path] = link
         return links
@@ -41,7 +42,7 @@ class ForeignKeys:
     def children(self, key: Value, fields: Fields, only: str = "") -> list[Link]:
         """Return the links to the rows that refer to a masked row, by `only` one foreign key."""
         links = []
-        for title, child, path, _, target in self._incoming:
+        for title, child, path, _, target, _ in self.incoming:
             if only in ("", title) and (link := _link(child, path, value_at(target, key, fields))):
                 links.append(link)
         return links
@@ -66,5 +67,5 @@ def _declared(app: App) -> list[ForeignKey]:
             tables = [app.rules.sources[read.table][0].table for read in rule.parts[0].reads]
             path, target = ".".join(rule.referring_path), rule.target_field or KEY
             child, parent = views[tables[0]], views[tables[-1]]
-            references.append(ForeignKey(rule.title, child, path, parent, target))
+            references.append(ForeignKey(rule.title, child, path, parent, target, rule))
     return references

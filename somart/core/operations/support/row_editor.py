@@ -2,7 +2,7 @@
 
 import hmac
 from collections import Counter
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Mapping, Sequence
 from functools import partial
 from typing import NamedTuple
 
@@ -21,10 +21,12 @@ from ...validation.violations import ConstraintViolation
 from ...values import Value
 from ...values.json_codec import to_json
 from ...values.row_digest import row_digest
-from .deleted_rows import restore_with_states
-from .foreign_keys import ForeignKeys
+from .deleted_children import Child, ChildRestore
+from .deleted_rows import last_version, restore_with_states
+from .foreign_keys import Link
 from .row_form import InvalidFields, RowForm
 from .row_history import restore_warning, restored_value
+from .rule_advice import advice_on
 from .waiting_runs import WaitingRun, waiting_runs
 lazy from ...executor.app import App
 
@@ -46,6 +48,8 @@ class Rejection(NamedTuple):
     fields: Mapping[str, str] = frozendict()
     foreign_key: str = ""
     """The title of the violated rule, which may be a foreign key."""
+    links: Sequence[Link] = ()
+    """The rows whose change may let the write pass."""
 
 
 def write_obstacle(view: SlotView) -> str:
@@ -95,7 +99,7 @@ class RowEditor:
         self._key = view.parse_key(key)
         self._version = version
         self._author = Author(by, _VIA)
-        self._stores_secrets = False
+        self._stored: Row | None = None
         self.runs: list[WaitingRun] = []
         self.change: Record | None = None
         self.warning = ""
@@ -115,8 +119,13 @@ class RowEditor:
 
         return await self._run(write)
 
-    async def restore(self, change: str, is_confirmed: bool) -> Effects | Rejection:
-        """Store the row as it was before a change. Unless that `is_confirmed`, only try it."""
+    async def restore(
+        self, change: str, children: list[Child], is_confirmed: bool
+    ) -> Effects | Rejection:
+        """Store the row as it was before a change. Unless that `is_confirmed`, only try it.
+
+        A deleted row comes back with its `children`.
+        """
         view = self._view
 
         def write(row: Row | None) -> None:
@@ -125,16 +134,18 @@ class RowEditor:
             self.change = describe_change(view, row, Row(value))
             warnings.append(restore_warning(self._app, view, change))
             if row is None:
-                warnings += restore_with_states(view.slot, key, partial(self._store, value))
+                deletion = last_version(view.slot, key)
+                states = deletion[1].value.get("states") if deletion else None
+                warnings += restore_with_states(view.slot, key, states, partial(self._store, value))
             else:
                 self._store(value)
             self.warning = "; ".join(filter(None, warnings))
 
-        return await self._run(write, is_preview=not is_confirmed)
+        return await self._run(write, not is_confirmed, children)
 
     def _store(self, value: Value) -> None:
         view = self._view
-        self._stores_secrets = _has_secrets(view, Row(value))
+        self._stored = Row(value)
         value = view.slot.checked(self._key, value)
         view.slot.set(self._key, value)
 
@@ -151,13 +162,16 @@ class RowEditor:
         return await self._run(write, is_preview=confirmed is None)
 
     async def _run(
-        self, write: Callable[[Row | None], None], is_preview: bool = False
+        self,
+        write: Callable[[Row | None], None],
+        is_preview: bool = False,
+        children: Sequence[Child] = (),
     ) -> Effects | Rejection:
         if obstacle := write_obstacle(self._view):
             return Rejection(409, obstacle)
 
         async def body() -> Effects | Rejection:
-            outcome = await self._attempt(write)
+            outcome = await self._attempt(write, children)
             # A rejection is returned, since an error would count as a failure of the program.
             if is_preview or isinstance(outcome, Rejection):
                 CURRENT.get().restart()
@@ -168,7 +182,9 @@ class RowEditor:
             outcome: Effects | Rejection = await self._app.run(cell, True, body)
         return outcome
 
-    async def _attempt(self, write: Callable[[Row | None], None]) -> Effects | Rejection:
+    async def _attempt(
+        self, write: Callable[[Row | None], None], children: Sequence[Child]
+    ) -> Effects | Rejection:
         app, view, transaction = self._app, self._view, CURRENT.get()
         row = await fetched(lambda: view.get(transaction, view.slot.row_key(self._key)))
         version = None if row is None else await fetched(row_version, app, view, row)
@@ -176,6 +192,10 @@ class RowEditor:
             return Rejection(409, _TAKEN if self._version is None else _OUTDATED)
         try:
             await fetched(repeatable, write, row)
+            if children:
+                restore = ChildRestore(app, children)
+                await restore.store()
+                self.warning = "; ".join(filter(None, [self.warning, *restore.warnings()]))
             if app.rules is not None:  # a preview never reaches the check at commit
                 await app.rules.check(transaction)
             await finish_operator_write(app, self._author)
@@ -183,14 +203,17 @@ class RowEditor:
             return Rejection(422, "some fields are invalid", invalid.problems)
         except ConstraintViolation as error:
             return Rejection(422, error.public_message)
+        except Violation as violation:
+            fields = view.shown(self._stored or row)
+            advice = advice_on(app, violation.title, view, self._key, fields)
+            return Rejection(409, advice.error, advice.fields, violation.title, advice.links)
         except SomaError as error:
             if error.kind == TYPE:  # its message may quote the row
-                is_secret = self._stores_secrets or _has_secrets(view, row)
+                is_secret = _has_secrets(view, self._stored) or _has_secrets(view, row)
                 return Rejection(422, _CONCEALED if is_secret else error.message)
             if error.kind != REQUIRE_FAILED:
                 raise
-            title = error.title if isinstance(error, Violation) else ""
-            return Rejection(409, error.bare_message, self._fields_at_fault(error), title)
+            return Rejection(409, error.bare_message, self._duplicate_fields(error))
         return self._effects()
 
     def _effects(self) -> Effects:
@@ -200,12 +223,8 @@ class RowEditor:
         )
         return sorted((slot, action, rows) for (slot, action), rows in counts.items())
 
-    def _fields_at_fault(self, error: SomaError) -> dict[str, str]:
-        """Return the fields of the foreign key or the `unique` that an error is about."""
-        for reference in ForeignKeys(self._app, self._view).outgoing:
-            if isinstance(error, Violation) and error.title == reference.title:
-                field = reference.path.partition(".")[0]
-                return {field: f"{reference.parent.name} has no such row"}
+    def _duplicate_fields(self, error: SomaError) -> dict[str, str]:
+        """Return the fields of the `unique` that an error is about."""
         for fields in self._view.decl.unique:
             if tuple(fields) == error.duplicate_fields:
                 return {field_path(field)[0]: error.client_message for field in fields}

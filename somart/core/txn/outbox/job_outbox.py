@@ -65,7 +65,7 @@ _FORMAT, _TENANT_FORMAT = 1, 2
 """A job within a tenant has the second, as in Soma 0.9.0."""
 _OPTIONAL = frozenset(
     {"unique", "fair", "params", "callbacks", "crashes", "delay", "attempts", "caller", "audience"}
-    | {"rejected", "sequence", "endpoint_failed", "has_secrets", "settled"}
+    | {"rejected", "sequence", "endpoint_failed", "has_secrets", "settled", "watched"}
 )
 """The fields that rows omit if they are empty. The jobs of earlier releases lack some."""
 _LISTS = frozenset({"args", "policy", "params", "callbacks", "audience"})
@@ -113,6 +113,7 @@ class Job:
     * `endpoint_failed`: whether its last attempt failed at an untrusted URL.
     * `has_secrets`: whether its enqueuer has used an encrypted slot.
     * `settled`: whether the provider has finished with all attempts so far.
+    * `watched`: whether an operator waits for its outcome (`jobs/job_outcomes.py`).
     """
 
     cell: str
@@ -144,6 +145,7 @@ class Job:
     endpoint_failed: bool = False
     has_secrets: bool = False
     settled: bool = False
+    watched: bool = False
 
     @property
     def owner(self) -> JobAudience | None:

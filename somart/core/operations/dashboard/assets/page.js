@@ -5,11 +5,12 @@ const SIGNS = { ok: "✔", warn: "▲", bad: "✖" };
 let state = JSON.parse($("soma-state").textContent);
 const viewer = JSON.parse($("soma-viewer").textContent);
 let heard = Date.now();       // when the last update arrived
-let held = false;
-let waits = null;             // an update deferred while text is selected or the page is frozen
+let newest = state;           // that update, which `state` follows unless the page is frozen
+let frozen = null;            // when the update arrived that a frozen page shows
 let entity = null;            // details of the displayed entity
 let asked = "";
-let dead = null;              // the `handler` whose dead jobs are open, their `page`, and those `retried`
+let jobs = null;              // the `handler` whose failing jobs are open, their `page`, and the last `retry`
+let refreshing = null;        // since when the open entity and jobs are being read again
 let fading = 0;               // the timer that clears the result of an operator action
 
 // --- elements -----------------------------------------------------------------------------------
@@ -35,7 +36,15 @@ function match(old, fresh) {
   mine.slice(theirs.length).forEach(node => node.remove());
 }
 
-function put(id, ...children) { match($(id), h("div", null, ...children)); }
+const put = (id, ...children) => match($(id), h("div", null, ...children));
+
+// Update a panel, unless that could take selected text away. It is then marked as paused.
+function panel(id, ...children) {
+  const selection = getSelection(), element = $(id);
+  const isSelected = !selection.isCollapsed && element.hasChildNodes() && selection.getRangeAt(0).intersectsNode(element);
+  element.classList.toggle("paused", isSelected);
+  if (!isSelected) put(id, ...children);
+}
 
 // --- formatting ----------------------------------------------------------------------------------
 
@@ -66,28 +75,87 @@ const link = id => button(String(id), () => show(id), "link");
 
 // --- operator actions ----------------------------------------------------------------------------
 
-async function steer(deed, question, retried) {
-  if (!confirm(question)) return;
-  try {
-    put("told", (await request("act", JSON.stringify(deed))).done);
-    if (dead) dead = { ...dead, page: retried ? null : dead.page, retried: retried ?? [], failed: new Set() };
-  } catch (error) { put("told", sentence(error.message)); }
+function tell(message) {
+  put("told", message);
   clearTimeout(fading);
   fading = setTimeout(() => put("told"), 15000);
-  if (entity) show(asked, false);
-  if (dead) showDead(dead.handler, dead.skip);
+}
+
+// Send an action, and show its result. Throws if it is rejected.
+async function act(deed) {
+  const { done, count, watched } = await requestChange("act", JSON.stringify(deed));
+  if (jobs && watched) {
+    jobs.retry = { done, count, outcomes: new Map(watched.map(key => [key, { state: "pending" }])) };
+    tell(null);
+  } else tell(done);
+  setFrozen(false);
+}
+
+async function steer(deed, question) {
+  if (!confirm(question)) return;
+  try {
+    await act(deed).catch(error => deed.do === "end run" && error.violated ? endAnyway(deed, error.violated) : Promise.reject(error));
+  } catch (error) { tell(sentence(error.message)); }
+}
+
+async function endAnyway(deed, rule) {
+  const risk = h("p", null, `Ending ${deed.run} as ${deed.to} violates the ${rule}. You can first correct the data, under `,
+    h("a", { href: `${BASE}data` }, "Data"), ". If you end the run anyway, no rule is checked, and the data stays in violation.");
+  if (await ask("End the run despite a rule?", "End anyway", "danger", risk)) await act({ ...deed, skip_rules: true });
 }
 
 const action = (word, ...args) => viewer.may_write && button(word, () => steer(...args));
 
+const listIn = text => text.split(",").map(item => item.trim()).filter(Boolean);
+
+// A JavaScript number would round a large Int.
+function exactNumber(text) {
+  if (!/^-?(0|[1-9]\d*)(\.\d+)?$/.test(text)) throw new Error(`“${text}” is not a number`);
+  return JSON.rawJSON(text);
+}
+
+function truth(text) {
+  if (text !== "true" && text !== "false") throw new Error(`“${text}” is neither true nor false`);
+  return text === "true";
+}
+
+const CLAIM_KINDS = {
+  string: text => text, number: exactNumber, "true or false": truth,
+  "list of strings": listIn, "list of numbers": text => listIn(text).map(exactNumber),
+};
+
+// Return the controls of a claim, and a function that adds it to `claims` unless it is empty.
+function claimControls({ path, kind } = {}) {
+  const name = h("input", { "aria-label": "Claim", placeholder: "Name", value: path?.join("."), readonly: !!path });
+  const kinds = h("select", { "aria-label": "Type" }, Object.keys(CLAIM_KINDS).map(choice => option(choice)));
+  const value = h("input", { "aria-label": path ? `Value of ${path.join(".")}` : "Value", placeholder: "Value" });
+  kinds.value = kind ?? "string";
+  function addTo(claims) {
+    if (!value.value.trim()) return;
+    const names = path ?? [name.value.trim()];
+    if (!names[0]) throw new Error("a claim needs a name");
+    const parent = names.slice(0, -1).reduce((outer, inner) => outer[inner] ??= Object.create(null), claims);
+    parent[names.at(-1)] = CLAIM_KINDS[kinds.value](value.value.trim());
+  }
+  return { element: h("div", { class: "row claim" }, name, kinds, value), addTo };
+}
+
 // Ask for the new user of a run. Soma stores no accounts, so roles and claims must be stated.
-function handOver(target) {
-  const stated = prompt("The new user, with the roles and claims that policies read:", '{"user": "", "roles": [], "claims": {}}');
-  if (stated === null) return;
-  try {
-    const { user, roles, claims } = JSON.parse(stated);
-    steer({ do: "hand over run", ...target, user, roles, claims }, `Let ${target.run} act as ${user}?`);
-  } catch { put("told", "That is not a JSON object."); }
+function handOver(target, run) {
+  const user = h("input", { required: true, autocomplete: "off" }), roles = h("input", { autocomplete: "off" });
+  const controls = run.claims.map(claimControls), list = h("div", null, controls.map(({ element }) => element));
+  const addClaim = () => { controls.push(claimControls()); list.append(controls.at(-1).element); };
+  const alert = notice("bad"), heading = `Hand over ${target.run}`;
+  async function send() {
+    const claims = Object.create(null);
+    for (const { addTo } of controls) addTo(claims);
+    await act({ do: "hand over run", ...target, user: user.value.trim(), roles: listIn(roles.value), claims });
+  }
+  return showDialog(heading, (accept, cancel) => [h("h2", null, heading),
+    form({ class: "stack" }, () => send().then(accept, error => fill(alert, sentence(error.message))),
+      h("label", null, "User ", dim("(the id that policies see)"), user), h("label", null, "Roles ", dim("(separated by commas)"), roles),
+      list, h("div", null, button("Add claim", addClaim)), alert,
+      h("div", { class: "row actions" }, button("Cancel", cancel, ""), h("button", { class: "primary" }, "Hand over")))]);
 }
 
 // Return the button that pauses or resumes a timer or a handler's jobs.
@@ -131,10 +199,12 @@ function problem(one) {
   if (one.kind === "call") {
     const name = `${one.cell}.${one.handler}`, what = one.stopped ? " is in the dead-letter queue: "
       : one.calls.some(call => call.tried) ? " failed and will be retried: " : " cannot run: ";
-    const steps = one.stopped ? [one.calls.map(call => call.run !== undefined && [" ", link(call.run)]),
-      " ", button("Show jobs", () => showDead(name))]
-      : [one.calls.map(call => call.run === undefined ? null : [" ", link(call.run)]),
-        " ", brake(one.stored_by, "calls", one.calls[0]?.queue ?? name)];
+    const runs = [...new Set(one.calls.map(call => call.run).filter(isPresent))], unlisted = one.count - one.calls.length;
+    const hasFailed = one.stopped || one.calls.some(call => call.tried);
+    const steps = [runs.map(run => [" ", link(run)]),
+      runs.length > 0 && unlisted > 0 && ` and ${many({ ...one, count: unlisted })} more`,
+      hasFailed && [" ", button("Show jobs", () => showJobs(name))],
+      !one.stopped && [" ", brake(one.stored_by, "calls", one.calls[0]?.queue ?? name)]];
     return [tag(one.level, "job"), h("span", null, code(name), what, h("b", null, reason(one.message)), place, callers, steps),
       dim(`${many(one)} ${one.count === 1 ? "job" : "jobs"} ${since}`)];
   }
@@ -146,37 +216,83 @@ function problem(one) {
   dim(one.count === 1 ? `at ${clock(one.since)}` : `${number(one.count)} times ${since}`)];
 }
 
-// Return what has become of the jobs that the operator has retried.
-function outcome({ retried, page, failed: failedKeys }) {
-  const failed = failedKeys.size;
-  const pending = retried.filter(key => page.pending.includes(key) && !failedKeys.has(key)).length, gone = retried.length - failed - pending;
-  const counts = [[gone, page.partial ? "cannot be told among so many jobs" : "succeeded"], [pending, "not finished yet"], [failed, "failed again"]];
-  return notice(failed ? "bad" : pending || page.partial ? "warn" : "ok", `Retried ${number(retried.length)}: `,
-    counts.filter(([count]) => count).map(([count, words]) => `${number(count)} ${words}`).join(", "), ".");
+// The states that a node reports for a retried job, with their levels and words.
+const OUTCOMES = {
+  succeeded: ["ok", () => "succeeded"],
+  pending: ["warn", () => "not finished yet"],
+  "failed again": ["bad", () => "failed again"],
+  "given up": ["bad", ({ status }) => `failed${status ? ` with status ${status}` : ""}, and the program has given up`],
+  deleted: ["warn", ({ by }) => `deleted by ${by}`],
+  cancelled: ["warn", () => "cancelled by the program"],
+  unknown: ["warn", () => "gone without a recorded outcome"],
+};
+const OPEN_STATES = ["pending", "failed again", "unknown"];
+const OUTCOMES_PER_REQUEST = 100;
+
+function retryReport({ done, count, outcomes }) {
+  if (!count) return notice("warn", `Nothing was retried. ${done}`);
+  const parts = [], levels = new Set();
+  for (const [name, [level, words]] of Object.entries(OUTCOMES)) {
+    for (const [text, alike] of Map.groupBy([...outcomes.values()].filter(outcome => outcome.state === name), words)) {
+      parts.push(`${number(alike.length)} ${text}`);
+      levels.add(level);
+    }
+  }
+  if (count > outcomes.size) {
+    parts.push(`${number(count - outcomes.size)} not followed`);
+    levels.add("warn");
+  }
+  return notice(["bad", "warn", "ok"].find(level => levels.has(level)), `Retried ${number(count)}: ${parts.join(", ")}.`);
 }
 
-function deadJobs({ handler, skip, page, retried }) {
-  const count = number(page.dead.length) + (page.partial ? "+" : ""), end = skip + page.jobs.length;
-  const row = job => h("li", null, dim(code(job.key.slice(-8))), h("span", null, code(job.call), job.run !== undefined && [" ", link(job.run)],
-    h("div", null, reason(job.error), dim(` · enqueued ${clock(job.stored)}, tried ${job.tried} ${job.tried === 1 ? "time" : "times"}`))),
-  h("span", { class: "row" }, action("Retry", { do: "retry", key: job.key }, `Retry ${job.call}?`, [job.key]),
-    job.run === undefined && action("Delete", { do: "drop", key: job.key }, `Delete the job ${job.call}? This cannot be undone.`)));
-  return h("section", { "aria-label": "Dead-letter queue" }, h("h2", null, "Dead-letter queue of ", code(handler), ` (${count})`),
-    retried.length > 0 && outcome(dead), h("ul", { class: "todo" }, page.jobs.map(row)),
-    h("p", { class: "row" }, page.dead.length > 1 && action("Retry all", { do: "retry", handler }, `Retry ${count} jobs of ${handler}?`, page.dead),
-      skip > 0 && button("Previous", () => showDead(handler, skip - page.page_size)),
-      end < page.dead.length && button("Next", () => showDead(handler, end)),
-      button("Close", () => { dead = null; draw(); })));
+function failingJob(job) {
+  const isDead = job.state === "stopped", isWaiting = job.state === "waiting" && job.due > state.now;
+  const status = isDead ? tag("bad", "dead letter") : tag("warn", job.state === "running" ? "running" : "retrying");
+  const details = [`enqueued ${clock(job.stored)}`, `tried ${job.tried} ${job.tried === 1 ? "time" : "times"}`,
+    isWaiting && `next in ${span(job.due - state.now)}`, `id ${job.key}`];
+  return h("li", null, status, h("span", null, code(job.call), job.run !== undefined && [" ", link(job.run)],
+    h("div", null, reason(job.error)), h("div", { class: "dim" }, details.filter(Boolean).join(" · "))),
+  h("span", { class: "row" }, isWaiting && action("Try now", { do: "hurry", key: job.key }, `Try ${job.call} now? The attempt counts.`),
+    isDead && action("Retry", { do: "retry", key: job.key }, `Retry ${job.call}?`),
+    isDead && job.run === undefined && action("Delete", { do: "drop", key: job.key }, `Delete the job ${job.call}? This cannot be undone.`)));
 }
 
-async function showDead(handler, skip = 0) {
-  const wanted = dead = { retried: [], failed: new Set(), ...(dead?.handler === handler && dead), handler, skip };
-  const page = await request(`jobs?${new URLSearchParams({ handler, skip })}`).catch(error => put("told", sentence(error.message)));
-  if (!page || dead !== wanted) return;
-  if (skip > 0 && !page.jobs.length) return showDead(handler);
-  // A job that has failed again may leave the queue later, because somebody deletes it.
-  for (const key of dead.retried) if (page.dead.includes(key)) dead.failed.add(key);
-  dead.page = page;
+function failingJobs({ handler, skip, page, retry, problem }) {
+  const count = length => number(length) + (page.partial ? "+" : "");
+  const total = page.dead.length + page.retrying.length, end = skip + page.jobs.length;
+  return h("section", { "aria-label": "Failing jobs" }, h("h2", null, "Failing jobs of ", code(handler), ` (${count(total)})`),
+    h("div", null, problem && notice("bad", `This list is out of date: ${problem}.`), retry && retryReport(retry)),
+    h("ul", { class: "todo jobs" }, page.jobs.map(failingJob)),
+    h("p", { class: "row" },
+      page.dead.length > 1 && action("Retry all", { do: "retry", handler }, `Retry ${count(page.dead.length)} dead letters of ${handler}?`),
+      page.retrying.length > 1 && action("Try all now", { do: "hurry", handler },
+        `Try ${count(page.retrying.length)} jobs of ${handler} now? The attempts count.`),
+      skip > 0 && button("Previous", () => showJobs(handler, skip - page.page_size)),
+      end < total && button("Next", () => showJobs(handler, end)),
+      button("Close", () => { jobs = null; draw(); })));
+}
+
+async function showJobs(handler, skip = 0) {
+  jobs = { ...(jobs?.handler === handler && jobs), handler, skip };
+  await loadJobs(jobs);
+  $("jobs").scrollIntoView({ block: "nearest" });
+}
+
+async function loadJobs(view) {
+  const { handler, skip, retry } = view;
+  try {
+    const open = [...retry?.outcomes ?? []].filter(([, outcome]) => OPEN_STATES.includes(outcome.state)).map(([key]) => key);
+    for (let at = 0; at < open.length; at += OUTCOMES_PER_REQUEST) {
+      const { outcomes } = await request(`jobs?${new URLSearchParams({ outcomes: open.slice(at, at + OUTCOMES_PER_REQUEST) })}`);
+      for (const [key, outcome] of Object.entries(outcomes)) retry.outcomes.set(key, outcome);
+    }
+    const page = await request(`jobs?${new URLSearchParams({ handler, skip })}`);
+    if (skip > 0 && !page.jobs.length) return loadJobs(Object.assign(view, { skip: 0 }));
+    Object.assign(view, { page, problem: null });
+  } catch (error) {
+    if (view.page) view.problem = error.message;
+    else tell(sentence(error.message));
+  }
   draw();
 }
 
@@ -355,7 +471,7 @@ function timeline(one) {
     run.parked ? tag("bad", "parked") : run.aborting ? tag("warn", "aborting") : null),
   h("ol", { class: "line", "aria-label": "Timeline" }, history.map(entry)),
   h("p", { class: "row" }, run.actions.map(name => action(actions[name][0], { do: `${name} run`, ...target }, actions[name][1])),
-    run.user !== undefined && viewer.may_write && button("Hand over", () => handOver(target)),
+    run.user !== undefined && viewer.may_write && button("Hand over", () => handOver(target, run)),
     run.ends.map(to => action(`End as ${to}`, { do: "end run", to, ...target }, `End ${one.id} as ${to}? Nothing more is undone.`))),
   Object.keys(run.variables).length ? [h("h3", null, "Variables"),
     h("pre", null, Object.entries(run.variables).map(pair => pair.join(" = ")).join("\n"))] : null,
@@ -386,24 +502,24 @@ function portrait(one) {
 function draw() {
   const { verdict, attention } = state, count = attention.length;
   const problems = count ? `${count} problem${count > 1 ? "s" : ""}` : verdict.word;
-  const isStale = held || Date.now() - heard > STALE_MS, age = span(Date.now() - heard);
-  const { level, word, text } = !isStale ? verdict : held ? { level: "warn", word: "Frozen", text: `This page is ${age} old.` }
+  const isGone = Date.now() - heard > STALE_MS, isStale = !!frozen || isGone, age = span(Date.now() - (frozen ?? heard));
+  const { level, word, text } = !isStale ? verdict : frozen ? { level: "warn", word: "Frozen", text: `This page is ${age} old.` }
     : { level: "bad", word: "No response", text: `The node has sent nothing for ${age}, and may be down. All below is that old.` };
   document.title = `${SIGNS[level]} ${isStale ? word.toLowerCase() : level === "bad" ? word : problems} · ${state.program}`;
-  document.body.classList.toggle("stale", isStale && !held);
+  document.body.classList.toggle("stale", isStale);
   $("verdict").className = `verdict ${level}`;
   put("verdict", h("strong", null, `${SIGNS[level]} ${word}.`), ` ${text}`);
-  put("dead", dead?.page && deadJobs(dead));
-  put("traffic", callsHeading("Errors and latency"), traffic(state.calls));
-  put("todo", h("h2", null, `Needs attention (${count})`), count
+  panel("jobs", jobs?.page && failingJobs(jobs));
+  panel("traffic", callsHeading("Errors and latency"), traffic(state.calls));
+  panel("todo", h("h2", null, `Needs attention (${count})`), count
     ? h("ul", { class: "todo" }, attention.map(one => h("li", null, problem(one))))
     : h("p", { class: "dim" }, "Nothing."),
   state.unheard.length ? h("p", { class: "dim" }, `Errors on ${state.unheard.join(", ")} are unavailable.`) : null);
-  put("migrations", deploy(state.deploy), state.migrations.map(migration));
-  put("rules", state.rules.length ? rules(state.rules) : null);
-  put("lives", state.lifecycles.map(lifecycle));
+  panel("migrations", deploy(state.deploy), state.migrations.map(migration));
+  panel("rules", state.rules.length ? rules(state.rules) : null);
+  panel("lives", state.lifecycles.map(lifecycle));
   const columns = ["handler", "per s", "p50", "p99", "rows", "trips", "rejected", "failed"];
-  put("calls", callsHeading("Calls"), h("div", { class: "wide", tabindex: 0, role: "region",
+  panel("calls", callsHeading("Calls"), h("div", { class: "wide", tabindex: 0, role: "region",
     "aria-label": "Calls by handler" }, h("table", null, h("thead", null, h("tr", null, columns.map((word, at) =>
     h("th", { class: at >= 4 && at <= 6 ? "n hide" : at ? "n" : null }, word)))),
   h("tbody", null, [...state.calls].sort((a, b) => b.failed - a.failed || b.rate - a.rate).map(call)))),
@@ -412,16 +528,19 @@ function draw() {
   state.queues.map(one => h("p", { class: "row" }, "Jobs of ", code(one.what),
     isPaused(one.cell, "calls", one.what) ? " paused" : "", brake(one.cell, "calls", one.what))),
   state.stored.waiting ? h("p", null, state.stored.waiting === 1 ? "1 job pending." : `${number(state.stored.waiting)} jobs pending.`) : null);
-  put("nodes", h("h2", null, "Nodes ", dim(state.phase || "")), h("table", null, h("thead", null, h("tr", null,
+  panel("nodes", h("h2", null, "Nodes ", dim(state.phase || "")), h("table", null, h("thead", null, h("tr", null,
     h("th", null, "node"), h("th", null, "state"), h("th", { class: "n" }, "unsent"),
     h("th", { class: "hide" }, "lag"))), h("tbody", null, state.nodes.map(node))),
   h("p", { class: "dim" }, `Time zones: ${state.time_zones}`));
   document.getElementById("shards").hidden = !state.shards;
-  if (state.shards) put("shards", ...shards());
-  put("changes", h("h2", null, "Recent changes"), h("ol", { class: "line" }, state.changes.map(one =>
+  if (state.shards) panel("shards", ...shards());
+  panel("changes", h("h2", null, "Recent changes"), h("ol", { class: "line" }, state.changes.map(one =>
     h("li", null, h("b", null, clock(one.at)), ` ${one.what.replace(/\b(every|after) \d+ms/, title)}`))));
-  put("proofs", h("span", { class: `tag ${state.proofs.level}` }, SIGNS[state.proofs.level]), ` ${state.proofs.text}`);
-  if (entity) put("entity", entity.length ? entity.map(portrait) : h("p", null, "No entity has the id ", code(asked), "."));
+  panel("proofs", h("span", { class: `tag ${state.proofs.level}` }, SIGNS[state.proofs.level]), ` ${state.proofs.text}`);
+  if (entity) panel("entity", entity.length ? entity.map(portrait) : h("p", null, "No entity has the id ", code(asked), "."));
+  const hasPaused = !!document.querySelector(".paused");
+  $("live").className = isStale || hasPaused ? "live old" : "live";
+  put("age", frozen ? `frozen, ${age} old` : isGone ? `no response, ${age} old` : hasPaused ? "paused where text is selected" : "live");
 }
 
 // Show an entity. `moves` scrolls it into view; `live` marks a background refresh.
@@ -430,7 +549,7 @@ async function show(id, moves = true, live = false) {
   if (moves || !(entity || live)) $("find").value = id;  // otherwise the user may be typing another id
   try {
     const { found } = await request(`entity/${encodeURIComponent(id)}`);
-    if (asked !== id || (live && (held || marked()))) return;
+    if (asked !== id || (live && frozen)) return;
     entity = found;
     put("unknown");
   } catch (error) {
@@ -442,31 +561,36 @@ async function show(id, moves = true, live = false) {
   if (moves) { history.replaceState(null, "", `#${encodeURIComponent(id)}`); $("one").scrollIntoView({ block: "nearest" }); }
 }
 
-const marked = () => { const now = getSelection(); return !!now && !now.isCollapsed; };
-
-function take() {
-  if (!waits || held || marked()) return;
-  state = waits;
-  waits = null;
+// Show the newest state, and read again what the operator has opened.
+async function refresh() {
+  if (frozen) return;
+  state = newest;
   draw();
-  if (asked) show(asked, false, true);
-  if (dead?.page?.pending.some(key => dead.retried.includes(key))) showDead(dead.handler, dead.skip);
+  if (refreshing) {
+    if (Date.now() - refreshing < STALE_MS) return;
+    if (jobs) jobs.problem = "the node is slow to send it";
+    if (entity) put("unknown", "This entity is out of date: the node is slow to send it.");
+    return;
+  }
+  refreshing = Date.now();
+  await Promise.all([asked && show(asked, false, true), jobs && loadJobs(jobs)]);
+  refreshing = null;
 }
 
-function tick() {
-  take();
-  const age = Date.now() - heard, gone = age > STALE_MS;
-  $("live").className = gone ? "live old" : "live";
-  $("age").textContent = held ? `frozen, ${span(age)} old` : gone ? `no response, ${span(age)} old` : "live";
-  if (gone || held) draw();
+function setFrozen(isFrozen) {
+  frozen = isFrozen ? heard : null;
+  $("hold").setAttribute("aria-pressed", isFrozen);
+  $("hold").textContent = isFrozen ? "Unfreeze" : "Freeze";
+  if (isFrozen) draw();
+  else refresh();
 }
 
 function listen() {
   const feed = new EventSource(`${BASE}events`);
   feed.onmessage = event => {
-    if (!held) heard = Date.now();
-    waits = JSON.parse(event.data);
-    take();
+    heard = Date.now();
+    newest = JSON.parse(event.data);
+    refresh();
   };
   feed.onerror = () => {  // the browser reconnects by itself, except after an error response
     if (feed.readyState !== EventSource.CLOSED) return;
@@ -476,18 +600,18 @@ function listen() {
   };
 }
 
-$("hold").onclick = () => {
-  held = !held;
-  $("hold").setAttribute("aria-pressed", held);
-  $("hold").textContent = held ? "Unfreeze" : "Freeze";
-  tick();
-};
+$("hold").onclick = () => setFrozen(!frozen);
+// A click on a button keeps the selection, whose panel would then hide the button's result.
+document.querySelector("main").addEventListener("click", event => {
+  if (event.target.matches("button") && !getSelection().isCollapsed) getSelection().removeAllRanges();
+}, true);
 $("data").href = `${BASE}data`;
 showViewer(viewer);
-if (!viewer.user) $("user").append(" ", button("Sign in to act", () => { fill($("login"), loginForm()); $("key").focus(); }));
+if (viewer.user && !viewer.has_login) request("rows", '{"do": "slots"}').then(showViewer, () => {});  // which has their name
+if (!viewer.user) $("user").append(" ", button("Sign in to act", () => { fill($("login"), loginForm()); $("key")?.focus(); }));
 $("search").onsubmit = event => { event.preventDefault(); if ($("find").value) show($("find").value.trim()); };
 draw();
 listen();
-setInterval(tick, 1000);
+setInterval(() => (frozen || Date.now() - heard > STALE_MS) && draw(), 1000);
 onhashchange = () => location.hash.length > 1 && show(decodeURIComponent(location.hash.slice(1)));
 if (location.hash.length > 1) show(decodeURIComponent(location.hash.slice(1)), false);

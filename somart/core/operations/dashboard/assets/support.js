@@ -11,7 +11,6 @@ let edited = [];     // the controls of the form that is shown
 // --- elements ------------------------------------------------------------------------------------
 
 const section = (title, ...children) => h("section", { "aria-label": title }, h("h2", null, title), children);
-const option = (value, text = value) => h("option", { value }, text);
 const fieldName = name => name.replace(/^_(?=(key|value|error)\b)/, "").replace(/^_deleted_/, "deleted ");
 const rowName = (key, name) => name && name !== key ? `“${name}” (${key})` : key;
 const rowCount = count => `${count.toLocaleString("en-US")} ${count === 1 ? "row" : "rows"}`;
@@ -39,10 +38,18 @@ function duration(milliseconds) {
   return (milliseconds / size).toLocaleString("en-US", { style: "unit", unit, unitDisplay: "long" });
 }
 
+// Return a string in which the white space at either end can be seen.
+function withVisibleEnds(text) {
+  const end = text.trimEnd().length, start = Math.min(end, text.length - text.trimStart().length);
+  const symbols = space => space && h("span", { class: "space", title: "white space" },
+    space.replace(/\s/g, character => ({ "\t": "⇥", "\n": "↵", "\r": "↵" })[character] ?? "␣"));
+  return [symbols(text.slice(0, start)), text.slice(start, end), symbols(text.slice(end))];
+}
+
 function valueText(name, text) {
   if (text === null) return h("span", { class: "null" }, "null");
   const time = timeIn(name, text);
-  return isNaN(time) ? text : localTime(time, text);
+  return isNaN(time) ? withVisibleEnds(text) : localTime(time, text);
 }
 
 // --- navigation and requests ---------------------------------------------------------------------
@@ -67,6 +74,7 @@ function go(target) {
 }
 
 const send = (action, content) => request("rows", JSON.stringify({ ...content, do: action }));
+const sendChange = (action, content) => requestChange("rows", JSON.stringify({ ...content, do: action }));
 
 // --- the rows of a slot --------------------------------------------------------------------------
 
@@ -175,13 +183,14 @@ function control(field, at, isRowLocked) {
   input.id = `field-${at}`;
   input.setAttribute("aria-describedby", problem.id);
   const hint = h("small", { class: "dim" });
-  function showTime() {
+  function showHint() {
     const time = timeIn(field.name, input.value);
-    fill(hint, isNaN(time) ? field.kind === "DateTime" && "For example 2030-01-31T09:30:00Z" : localTime(time));
+    if (input.matches("input") && input.value !== input.value.trim()) fill(hint, "This begins or ends with white space.");
+    else fill(hint, isNaN(time) ? field.kind === "DateTime" && "For example 2030-01-31T09:30:00Z" : localTime(time));
   }
-  input.oninput = () => { absent.checked = field.optional && field.kind !== "String" && !input.value; showTime(); };
-  absent.onchange = () => { input.value = absent.checked ? "" : field.text ?? ""; showTime(); };
-  showTime();
+  input.oninput = () => { absent.checked = field.optional && field.kind !== "String" && !input.value; showHint(); };
+  absent.onchange = () => { input.value = absent.checked ? "" : field.text ?? ""; showHint(); };
+  showHint();
   const value = () => absent.checked ? null : input.value;
   const initial = value();  // not `field.text`, whose line breaks the browser has normalized
   return {
@@ -199,18 +208,10 @@ function control(field, at, isRowLocked) {
   };
 }
 
-// Return whether the operator has pressed the button `action`.
-function ask(question, action, style, ...details) {
-  const dialog = h("dialog", { "aria-label": question }, h("h2", null, question), details,
-    h("div", { class: "row actions" }, button("Cancel", () => dialog.close(), ""), button(action, () => dialog.close("yes"), style)));
-  $("view").append(dialog);
-  dialog.showModal();
-  return new Promise(resolve => {
-    dialog.onclose = () => { dialog.remove(); resolve(dialog.returnValue === "yes"); };
-  });
-}
+const lostRows = slots => slots.length > 0 && notice("warn",
+  `Not versioned: ${[...new Set(slots)].join(", ")}. Rows there cannot be restored, nor can the rows that depend on them.`);
 
-function confirmDeletion({ slot, key }, row, { effects, runs, run_count }) {
+function confirmDeletion({ slot, key }, row, { effects, runs, run_count, unversioned }) {
   const effect = ([name, action, count]) => h("li", null,
     `${action === "deleted" ? "Deletes" : "Clears the reference in"} ${rowCount(count)} of ${name}`);
   const run = ({ workflow, id, step, is_of_row }) => h("li", null,
@@ -218,7 +219,8 @@ function confirmDeletion({ slot, key }, row, { effects, runs, run_count }) {
     !is_of_row && dim(" (it has the same id, but may belong to another slot)"));
   const isAlone = effects.length === 1 && effects[0][2] === 1;
   const wayBack = !row.is_versioned ? notice("bad", "This cannot be undone.")
-    : h("p", null, "You can restore this row from Deleted rows.", !isAlone && " That does not undo the other changes.");
+    : [h("p", null, "You can restore this row from Deleted rows", !isAlone && !unversioned.length && ", which undoes the other changes too", "."),
+      lostRows(unversioned)];
   return ask(`Delete ${rowName(key, row.name)} from ${slot}?`, "Delete row", "danger", h("ul", null, effects.map(effect)), wayBack,
     runs.length > 0 && [
       notice("warn", "A row cannot be deleted while its workflow run is unfinished. First abort that on the dashboard."),
@@ -231,9 +233,11 @@ function showFailure(error, alert, controls, ...more) {
   const problems = new Map(Object.entries(error.fields ?? {}));
   document.querySelector(".notice.ok")?.remove();
   const { all, rows = [] } = error.in_the_way ?? {};
+  const wayOut = ({ fields = [], ...target }) => h("div", null,
+    link(target, target.slot, target.key !== undefined && ` ${target.key}`), fields.length > 0 && ` (${fields.join(", ")})`);
   fill(alert, error.status < 500 && "Nothing was changed. ", sentence(error.message), " ", all ? [
     rows.map(([key, name]) => h("div", null, link({ slot: all.slot, key }, rowName(key, name)))), link(all, "All of them"),
-  ] : more);
+  ] : [error.links?.map(wayOut), more]);
   for (const { name, report } of controls) report(problems.get(name));
   document.querySelector('[aria-invalid="true"]')?.focus();
 }
@@ -246,7 +250,7 @@ async function newRowView({ slot }) {
     const [keyControl, ...others] = controls, target = { slot, key: keyControl.value() };
     if (!target.key) throw Object.assign(new Error("the row has no key"), { fields: { _key: "a value is required" } });
     const entered = others.filter(({ isChanged }) => isChanged());
-    await send("add", { ...target, fields: Object.fromEntries(entered.map(({ name, value }) => [name, value()])) });
+    await sendChange("add", { ...target, fields: Object.fromEntries(entered.map(({ name, value }) => [name, value()])) });
     history.replaceState(null, "", href(target));
     await render("Added.");
   }
@@ -258,36 +262,50 @@ async function newRowView({ slot }) {
   ];
 }
 
+// Describe the effects of a restore on rows other than the one of `slot` itself.
+function otherRows(slot, effects) {
+  const counts = effects.map(([name, , count]) => [name, name === slot ? count - 1 : count]);
+  return counts.filter(([, count]) => count).map(([name, count]) => `${rowCount(count)} of ${name}`);
+}
+
 // Return a button that stores a row as it was before a change, and the place for its failure.
 function restoreButton({ slot, key }, row, { id }, text, style) {
   const target = { slot, key, version: row.version, change: id }, alert = notice("bad");
-  async function restore() {
-    const { change, warning } = await send("restore", target);
+  async function restore(children) {
+    const { change, warning, effects, unversioned, earlier = {} } = await sendChange("restore", { ...target, children });
     if (row.fields && !change.fields.length) return render("The row has these values already, apart from any masked fields.");
-    const note = !row.fields && h("p", { class: "dim" }, "Rows and states that were deleted with it do not come back.");
-    const caution = !!warning && notice("warn", sentence(warning));
-    if (!await ask(`Restore ${rowName(key, row.name)} in ${slot}?`, "Restore", "primary", caution, differences(change), note)) return;
-    await send("restore", { ...target, confirmed: true });
-    await render("Restored.");
+    const others = otherRows(slot, effects), earlierRows = Object.entries(earlier).map(([name, count]) => `${rowCount(count)} of ${name}`);
+    const withEarlier = h("input", { type: "checkbox" });
+    const details = [!!warning && notice("warn", sentence(warning)), differences(change),
+      others.length > 0 && h("ul", null, others.map(rows => h("li", null, `Also restores ${rows}`))),
+      !row.fields && children !== "none" && lostRows(unversioned),
+      earlierRows.length > 0 && h("label", null, withEarlier,
+        ` Also restore what referred to it and was deleted by the same user in the hour before: ${earlierRows.join(", ")}`)];
+    if (!await ask(`Restore ${rowName(key, row.name)} in ${slot}?`, "Restore", "primary", details)) return;
+    const result = await sendChange("restore", { ...target, children: withEarlier.checked ? "earlier" : children, confirmed: true });
+    const restored = otherRows(slot, result.effects);
+    await render(restored.length ? `Restored, with ${new Intl.ListFormat("en-GB").format(restored)}.` : "Restored.", result.warning);
   }
-  const report = error => showFailure(error, alert, [], Object.entries(error.fields ?? {}).map(([name, problem]) => `${name}: ${problem}. `));
-  return id && !row.lock && h("div", { class: "restore" }, button(text, () => restore().catch(report), style), alert);
+  const restoring = children => () => restore(children).catch(report);
+  const report = error => showFailure(error, alert, [], Object.entries(error.fields ?? {}).map(([name, problem]) => `${name}: ${problem}. `),
+    !row.fields && (error.has_children || error.status === 413) && button("Restore only this row", restoring("none")));
+  return id && !row.lock && h("div", { class: "restore" }, button(text, restoring("cascade"), style), alert);
 }
 
 function editor({ slot, key }, row) {
   const target = { slot, key, version: row.version }, alert = notice("bad");
   const controls = edited = row.fields.map((field, at) => control(field, at, !!row.lock));
   const report = error => showFailure(error, alert, controls,
-    !Object.keys(error.fields ?? {}).length && button("Reload row", () => render()));
+    !Object.keys(error.fields ?? {}).length && !error.links && error.status !== 401 && button("Reload row", () => render()));
   async function save() {
     const changed = controls.filter(({ isChanged }) => isChanged()).map(({ name, value }) => [name, value()]);
-    if (changed.length) await send("save", { ...target, fields: Object.fromEntries(changed) });
+    if (changed.length) await sendChange("save", { ...target, fields: Object.fromEntries(changed) });
     await render(changed.length ? "Saved." : "No field was changed.");
   }
   async function remove() {
-    const preview = await send("delete", target);
+    const preview = await sendChange("delete", target);
     if (!await confirmDeletion(target, row, preview)) return;
-    await send("delete", { ...target, confirmed: preview.effects });
+    await sendChange("delete", { ...target, confirmed: preview.effects });
     await render("Deleted.");
   }
   const actions = h("div", { class: "row actions" }, h("button", { class: "primary" }, "Save"),
@@ -311,7 +329,7 @@ function differences({ action, fields, omitted }) {
 function change(record, authors = {}, ...more) {
   const { at, by, via, action, rows } = record;
   const author = Object.hasOwn(authors, by) ? authors[by] : by;
-  return h("li", null, h("b", { title: by }, author ?? (via ? "No user" : "Unknown user")),
+  return h("li", null, h("b", { title: by }, author ?? (via ? "The program" : "Unknown user")),
     rows ? ` wrote ${rowCount(rows)}` : ` ${action} the row`,
     h("div", { class: "dim" }, localTime(at), via && ` · ${via}`), differences(record), more);
 }
@@ -349,11 +367,11 @@ function states(entities) {
   return entities.length > 0 && section("State", h("ul", { class: "links" }, entities.map(item)));
 }
 
-async function rowView({ slot, key }, message) {
+async function rowView({ slot, key }, message, warning) {
   const row = await send("show", { slot, key });
   return [
     h("h1", null, link({ slot }, slot), dim(" / "), key),
-    message && notice("ok", message),
+    message && (warning ? notice("warn", message, " ", sentence(warning)) : notice("ok", message)),
     h("div", { class: "two" },
       h("div", null, section("Fields", row.fields ? editor({ slot, key }, row) : absentRow({ slot, key }, row))),
       h("div", null, row.fields && states(row.states), related("Refers to", Object.entries(row.parents)),
@@ -364,7 +382,7 @@ async function rowView({ slot, key }, message) {
 
 // --- page ----------------------------------------------------------------------------------------
 
-async function currentView(message) {
+async function currentView(message, warning) {
   session ??= await send("slots");
   const target = currentTarget();
   document.title = `${target.slot ?? "Data"} · ${session.program}`;
@@ -374,16 +392,16 @@ async function currentView(message) {
     h("a", { href: href({ slot }), "aria-current": slot === target.slot && "page" }, slot)));
   if (!target.slot) return h("h1", null, "This program has no slots");
   if (target.adding) return newRowView(target);
-  return target.key === undefined ? listView(target) : rowView(target, message);
+  return target.key === undefined ? listView(target) : rowView(target, message, warning);
 }
 
-async function render(message) {
+async function render(message, warning) {
   const turn = ++renders, view = $("view");
   edited = [];
   view.setAttribute("aria-busy", true);
   // What was typed into the outgoing view would be lost.
   for (const element of view.querySelectorAll("input, select, textarea, button")) element.disabled = true;
-  const content = await currentView(message).catch(error => {
+  const content = await currentView(message, warning).catch(error => {
     if (!isDenial(error)) {
       return notice("bad", sentence(error.message), " ", button("Try again", () => render()));
     }
