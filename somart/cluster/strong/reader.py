@@ -2,17 +2,15 @@
 
 from collections.abc import Callable, Hashable, Iterable, Iterator, Mapping
 
-from ...core.backends.tables.read_set import ReadSet
-from ...core.backends.tables.reader import TableReader
+from ...core.backends.tables.reader import RecordingOverlay, TableReader
 from ...core.backends.tables.snapshot import EarlierRows
 from ...core.backends.tables.table import Table
 from ...core.storage.interface import ALL, KeyRange, NotFetched, RunPlan
-from ...core.storage.overlay import Overlay
-from ...core.storage.rows import Item, Key, TableEntry
+from ...core.storage.rows import Item, Key
 from ...core.storage.table_writes import TableWrites
 
 
-class NodeReader(Overlay[Table]):
+class NodeReader(RecordingOverlay):
     """Reads committed rows and, on top of them, `writes` that are still pending.
 
     Every row that it returns is in `reads`, also a pending one. `fresh` means that the node had
@@ -21,13 +19,10 @@ class NodeReader(Overlay[Table]):
     to start over, even if something has caught the exception that says so.
     """
 
-    __slots__ = ("evicts_from", "fresh", "lacks_ids", "plan", "reads", "root")
+    __slots__ = ("evicts_from", "fresh", "lacks_ids", "plan")
 
     def __init__(self, root: TableReader, writes: dict[Table, TableWrites], plan: RunPlan) -> None:
-        assert root.reads is not None
-        self.base = self.root = root
-        self.reads: ReadSet = root.reads
-        self.writes = writes
+        super().__init__(root, writes)
         self.plan = plan
         self.fresh = False
         self.lacks_ids = False
@@ -35,11 +30,6 @@ class NodeReader(Overlay[Table]):
 
     def note_lack_of_ids(self) -> None:
         self.lacks_ids = True
-
-    def get(self, table: Table, key: Key) -> TableEntry | None:
-        entry = self.root.get(table, key)
-        pending = self.writes.get(table)
-        return entry if pending is None else pending.data.get(key, entry)
 
     def lacking(self, rows: Iterable[tuple[Table, Key]]) -> list[NotFetched]:
         """Return the fetches of those rows that other nodes hold."""
@@ -57,9 +47,6 @@ class NodeReader(Overlay[Table]):
         if wanted != ALL:
             self._record(table, (key for key, _ in items))
         return items
-
-    def _row(self, table: Table, key: Key) -> TableEntry | None:
-        return self.get(table, key)
 
     def _record(self, table: Table, keys: Iterable[Key]) -> None:
         """Record the pending rows of a result, which the recorded range does not list."""

@@ -53,6 +53,15 @@ cell Shop {
         if rows.len == before && before % 2 == 0 { kept.set(1, before) }
     }
     on copied() { kept[1] }
+    on charge() {
+        if rows.len == 1 {  // the first run, which writes nothing
+            sleep(4321)
+            return ()
+        }
+        sleep(4321)
+        rows.set(0, { ...rows[0], amount: rows[0].amount - 10 })
+    }
+    on amount() { rows[0]?.amount }
 }
 """
 ENGINES = ["memory", "sqlite", "raft-3", "postgres", "postgres-shards", "eventual"]
@@ -142,6 +151,23 @@ def test_a_snapshot_does_not_let_a_run_write_outdated_data(backend, request, pau
     run(host_of(backend, request), spec_of(BACKENDS[backend][1]), test, 120)
 
 
+@pytest.mark.parametrize("backend", ENGINES)
+def test_a_row_that_changes_before_a_snapshot_reads_it_loses_no_update(backend, request, pauses):
+    async def test(call):
+        await call.at(0, "put", 0, 0, 0)
+
+        async def during_pause(number):
+            if number == 1:
+                await call.at(0, "put", 1, 0, 0)
+            elif number == 2:
+                await call.at(0, "put", 0, 0, 100)
+
+        await beside(call, "charge", pauses, during_pause)
+        assert await call.at(0, "amount") == 90
+
+    run(host_of(backend, request), spec_of(BACKENDS[backend][1]), test, 120)
+
+
 @pytest.mark.parametrize("backend", ["memory", "sqlite"])
 def test_a_long_computation_is_not_repeated(backend, request, monkeypatch):
     monkeypatch.setattr(limits, "TIME_SLICE_SECONDS", 0.001)
@@ -166,3 +192,32 @@ def test_a_long_computation_is_not_repeated(backend, request, monkeypatch):
         assert not snapshots
 
     run(host_of(backend, request), spec_of(BACKENDS[backend][1]), test, 120)
+
+
+HISTORY = """cell Shop {
+    memory { bills: Map<Int, Int> [versioned] }
+    state bill [rows(bills)] { initial: open  open -> paid }
+    on add(id: Int) { bills.set(id, 5) }
+    on pay() { transition(1, "paid") }
+    on drop() { bills.delete(1) }
+    on report() {
+        let count = bills.len
+        sleep(4321)
+        [count, bills.history(1, 100, ["bill"]) |> map(c => c.transition?.new ?? c.action)]
+    }
+}"""
+
+
+def test_a_snapshot_never_shows_a_row_with_a_later_history(request, pauses):
+    async def test(call):
+        await call("add", 1)
+        await call("pay")
+
+        async def during_pause(number):
+            if number <= 2:
+                await (call("add", 2) if number == 1 else call("drop"))
+
+        result, _ = await beside(call, "report", pauses, during_pause)
+        assert result == [2, ["paid", "created"]] or (result[0], "paid" in result[1]) == (1, False)
+
+    run(host_of("memory", request), compile_text(HISTORY), test)

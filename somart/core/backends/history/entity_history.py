@@ -139,13 +139,10 @@ class EntityRecords:
         self.past.forget(transaction, entity)
 
     def history(self, reader: Reader, entity: str) -> list[HistoryRecord]:
-        state = reader.get(self._table, entity)  # each transition writes it, so it covers them all
-        records = self.past.of(entity, self._clock())
-        current = self._table.entry(entity)
-        if current is None or (state is not None and state.written >= current.written):
-            return records
-        # The reader has a snapshot from before the last transitions.
-        return [record for record in records if state is not None and record.at <= state.written]
+        reader.get(self._table, entity)  # each transition writes this row, so it covers them all
+        if earlier := getattr(getattr(reader, "base", reader), "earlier", None):
+            earlier.require_current(self._table, entity)  # a snapshot has no histories
+        return self.past.of(entity, self._clock())
 
     def is_new(self, entity: str) -> bool:
         return self.counts.is_new(entity)

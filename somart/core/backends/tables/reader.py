@@ -12,7 +12,7 @@ from typing import Any
 from ...base import limits
 from ...storage.index_questions import IndexResult, Question, size_of
 from ...storage.interface import ALL, KeyRange
-from ...storage.overlay import first_of_range
+from ...storage.overlay import Overlay, first_of_range
 from ...storage.rows import Item, Key, TableEntry, is_reserved_key
 from ...storage.table_writes import TableWrites
 from .eviction import EvictionOrder, Victims
@@ -180,6 +180,29 @@ class TableReader:
 
     def tolerate(self, writes: Mapping[Table, TableWrites]) -> Callable[[], None]:
         return (self.reads or ReadSet()).tolerate(writes)
+
+
+class RecordingOverlay(Overlay[Table]):
+    """Shows `writes` on top of the rows of `root`, and records the keys of both in `reads`.
+
+    The writes are not the transaction's own, so its commit must validate them like any row.
+    """
+
+    __slots__ = ("reads", "root")
+
+    def __init__(self, root: TableReader, writes: dict[Table, TableWrites]) -> None:
+        assert root.reads is not None
+        self.base = self.root = root
+        self.reads: ReadSet = root.reads
+        self.writes = writes
+
+    def get(self, table: Table, key: Key) -> TableEntry | None:
+        entry = self.root.get(table, key)
+        pending = self.writes.get(table)
+        return entry if pending is None else pending.data.get(key, entry)
+
+    def _row(self, table: Table, key: Key) -> TableEntry | None:
+        return self.get(table, key)
 
 
 def read_range(table: Table, wanted: KeyRange, values: bool, hide: int = 0) -> list[Any]:

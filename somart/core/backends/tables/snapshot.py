@@ -7,12 +7,14 @@ the saved entries on top of the current tables.
 from collections.abc import Callable, Hashable, Iterable, Mapping
 
 from ...base import limits
+from ...storage.index_entries import ChangedEntries
+from ...storage.index_ranges import IndexRange
+from ...storage.indexes import Index
 from ...storage.interface import Conflict
-from ...storage.overlay import Overlay
 from ...storage.rows import Key, TableEntry
 from ...storage.table_writes import TableWrites
 from .read_set import ReadSet
-from .reader import TableReader, Uses
+from .reader import RecordingOverlay, TableReader, Uses
 from .table import Table
 
 
@@ -57,6 +59,10 @@ class EarlierRows:
             raise Conflict
         reads.validate()
 
+    def require_current(self, table: Table, key: Key) -> None:
+        """Break the snapshot if a row has changed, since its reader needs the current one."""
+        self.broken = self.broken or self._has(table, key)
+
     def give_up(self) -> None:
         """Break the snapshot, because its reader must see a commit."""
         self.broken = True
@@ -71,17 +77,27 @@ class EarlierRows:
         self._tables = []
 
 
-class SnapshotReader(Overlay[Table]):
+class SnapshotReader(RecordingOverlay):
     """Reads the tables of a single node as they were at the commit `ticket`."""
 
-    __slots__ = ("earlier", "reads", "root", "ticket")
+    __slots__ = ("_entries_with_states", "earlier", "ticket")
 
     def __init__(self, earlier: EarlierRows, clock: Callable[[], int], ticket: int) -> None:
-        self.reads = ReadSet()
-        self.base = self.root = TableReader(clock, self.reads)
+        super().__init__(TableReader(clock, ReadSet()), earlier.entries)
         self.earlier = earlier
-        self.writes = earlier.entries
         self.ticket = ticket
+        self._entries_with_states: dict[Index, ChangedEntries] = {}
+
+    def _changed_entries(self, table: Table, wanted: IndexRange) -> ChangedEntries:
+        """Compute the entries of each row only once, since they do not change in a snapshot."""
+        if wanted.machine is None:
+            return super()._changed_entries(table, wanted)
+        index, machine = wanted.index, wanted.machine
+        own = self._entries_with_states.setdefault(index, ChangedEntries(()))
+        changed = self._changed(table).keys() | self._changed(machine).keys()
+        own.stale.update(dict.fromkeys(changed.difference(own.by_key)))
+        own.update(lambda key: index.entries(key, self.get(table, key), self.get(machine, key)))
+        return own
 
     @property
     def uses(self) -> Uses | None:
