@@ -158,8 +158,11 @@ class _Violation:
         if len(identities) != 1 or not bounds or bounds != [(0, bounds[0][1]), (1, bounds[0][1])]:
             raise _Unrecognized
         truths = {id(node): truth for node, truth in pair_tests}
-        has_filter = self._has_filter([x for x in self._tests if id(x[0]) not in truths], group)
-        members = tuple(dict.fromkeys(group))
+        row_tests = [test for test in self._tests if id(test[0]) not in truths]
+        has_filter = self._has_filter(row_tests, group)
+        # Both rows must have such a value, so the index can keep the exempt rows apart.
+        fixed = (self._fixed_field(*test) for test in row_tests)
+        members = tuple(dict.fromkeys([*group, *filter(None, fixed)]))
         return Periods(partners, members, identities[0], *bounds[0][1], truths, has_filter)
 
     # --- tests of both rows -----------------------------------------------------------------------
@@ -246,6 +249,16 @@ class _Violation:
         if any(test not in second for test in first) or any(test not in first for test in second):
             raise _Unrecognized
         return has_filter
+
+    def _fixed_field(self, node: n.Node, truth: bool) -> str:
+        """Return the field to which a simple test of one row leaves only one value, or ""."""
+        match node:
+            case n.Binary("==" | "!=" as op, n.Field(_, field), constant) if truth == (op == "=="):
+                is_fixed = not self._rows_in(constant) and self._fields[field].name != "Float"
+                return field if is_fixed else ""
+            case n.Field(_, field) if self._fields[field].name == "Bool":
+                return "" if self._fields[field].optional else field
+        return ""
 
     def _is_simple(self, node: n.Node) -> bool:
         """Return whether a test only compares fields with constants, so that it cannot fail."""

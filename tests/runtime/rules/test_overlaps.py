@@ -159,6 +159,34 @@ def test_a_batch_reads_a_few_rows_for_each_of_its_own(form, monkeypatch):
     assert 200 < sum(counts) <= 5 * 200
 
 
+@pytest.mark.parametrize(
+    ("declared", "booked", "done"),
+    [("String", '"booked"', '"done"'), ("Status", "Booked", "Done"), ("Bool?", "true", "()")],
+)
+def test_a_write_reads_no_rows_that_an_equality_exempts(declared, booked, done, monkeypatch):
+    source = f"""cell type Status {{ variants {{ Booked  Done }} }}
+    cell type Stay {{ start: Int, end: Int, status: {declared} }}
+    cell Shop {{
+        memory {{ stays: Map<Int, Stay> }}
+        rule "apart" [enforced] {KEYED} i != j && a.status == {booked} && b.status == {booked}
+            {APART}
+        on past() {{
+            for n in range(1, 300) {{ stays.set(n, {{ start: n, end: n + 9, status: {done} }}) }}
+        }}
+        on book(id: Int, start: Int, end: Int) {{
+            stays.set(id, {{ start, end, status: {booked} }})
+        }}
+    }}"""
+    app = App(compiled(source))
+    app.call("Shop", "past")
+    app.call("Shop", "book", [0, 0, 400])
+    counts = counted_reads(monkeypatch)
+    app.call("Shop", "book", [500, 400, 401])
+    with pytest.raises(SomaError, match="violated"):
+        app.call("Shop", "book", [501, 350, 351])
+    assert 0 < sum(counts) < 10
+
+
 @pytest.mark.parametrize("backend", BACKENDS[:1], indirect=True)
 def test_validation_reads_a_few_rows_for_each_and_finds_an_overlap(backend, monkeypatch):
     async def test():
