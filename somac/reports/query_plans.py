@@ -217,7 +217,7 @@ def _limit(pipeline: Pipeline) -> str:
     parts = []
     for _, stage in pipeline.stages:
         is_counted = stage.method in ("drop", "take", "slice", "item")
-        count = text_of(stage.args[-1]) if is_counted else ""
+        count = text_of(stage.args[0 if stage.method == "drop" else -1]) if is_counted else ""
         is_single = stage.method == "item" or not (is_counted or stage.method == "loop")
         parts += [count.removeprefix("-")] if count and (count != "0" or not is_single) else []
         parts += ["1"] if stage.ends and is_single and not count.startswith("-") else []
@@ -259,7 +259,8 @@ def _slot_indexes(program: Program, line: Line | None) -> Iterator[str]:
                     for body, part in checked_parts(program)
                     if id(body.root) not in tenant_code(program)
                     for read in part.reads
-                    if referring.get(read) == index and read.parent and read.parent.member is slot
+                    if (referring.get(read) == index and read.parent and read.parent.member is slot)
+                    or (read.member is slot and index in plans_of(program).periods.get(read, ()))
                 )
                 used_by = ", ".join(dict.fromkeys((*users, *rules))) or "no handler yet"
                 lines.append(f"has an index on {_index_text(index)}, used by {used_by}")

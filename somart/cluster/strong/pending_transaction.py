@@ -2,12 +2,13 @@
 
 from collections.abc import Iterable, Mapping, Sequence
 
+from msgspec.msgpack import encode
+
 from ...core.backends.tables.log_tables import NEW_RECORDS
 from ...core.backends.tables.read_set import ReadSet
 from ...core.backends.tables.table import Table
 from ...core.base import limits
 from ...core.base.timer_ticks import Tick
-from ...core.model.slot_properties import is_history
 from ...core.storage.approximate_keys import ROUGH, index_key
 from ...core.storage.range_reads import RangeRead
 from ...core.storage.rows import Key, Move, TransitionEntry
@@ -26,7 +27,7 @@ from ..raft.replicated_state import WINDOW, WINDOW_KEYS, RevisionChange
 from .order_interface import ProposalBuilder
 from .raft_driver import RaftSequencer
 from .tables import row_of
-from .tickets import Outcome, too_many_rows
+from .tickets import Outcome, check_row_count
 
 FEW_WRITES = WINDOW_KEYS // WINDOW
 """Proposals that write no more keys never fill the window of changes."""
@@ -109,17 +110,23 @@ class PendingTransaction:
         """List the strong reads. A range that cannot be listed counts as a read of its tables."""
         reads = self.reads
         remaining_keys = limits.SPAN_KEYS
+        # A large cascade outlasts its node's turn. With whole tables, it would never win.
+        has_cascade = any(pending.cascaded for pending in self.writes.values())
+        spare_bytes = limits.CASCADE_SPAN_BYTES if has_cascade else 0
         for part in reads.parts:
             if not (strong := [table for table in part.tables if table.strong]):
                 continue
             span = part.span()
-            fits = len(self.spans) < limits.SPANS and len(strong) == len(part.tables)
-            if span and fits and len(span.seen) <= remaining_keys and _has_small_bounds(span):
-                self.spans.append(span)
-                remaining_keys -= len(span.seen)
-            else:
-                for table in strong:
-                    reads.add_table(table, span is None or span.values)
+            if span and len(strong) == len(part.tables) and _has_small_bounds(span):
+                if len(self.spans) < limits.SPANS and len(span.seen) <= remaining_keys:
+                    self.spans.append(span)
+                    remaining_keys -= len(span.seen)
+                    continue
+                if spare_bytes > 0 and (spare_bytes := spare_bytes - len(encode(span))) > 0:
+                    self.spans.append(span)
+                    continue
+            for table in strong:
+                reads.add_table(table, span is None or span.values)
         self.keys = {(table.name, key): None for table, key in reads.keys if table.strong}
         if reads.shapes:
             self.shapes = tuple(table.name for table in reads.shapes if table.strong)
@@ -132,9 +139,7 @@ class PendingTransaction:
         Raises SomaError for a bad value or too many rows.
         """
         strong = [(table, pending.data) for table, pending in self.writes.items() if table.strong]
-        count = sum(len(data) for table, data in strong if not is_history(table.name))
-        if count > limits.STRONG_ROWS:
-            raise too_many_rows(f"{count:,} rows")
+        check_row_count(self.writes)
         rows = self.rows
         size = 0
         for table, data in strong:

@@ -284,6 +284,9 @@ SPAN_KEYS = 1_000
 transaction that reads more counts as having read whole tables, which keeps proposals small.
 """
 
+CASCADE_SPAN_BYTES = 5 * 1024 * 1024
+"""The room for further ranges in a transaction with a cascade: half of `STRONG_BYTES`."""
+
 SPAN_CHANGES = 2_000
 """Maximum rows written while a proposal was in flight that each replica checks against its ranges.
 With more, the transaction runs again. The value must be the same on all replicas.
@@ -291,7 +294,8 @@ With more, the transaction runs again. The value must be the same on all replica
 
 STRONG_ROWS = 25_000
 """Maximum keys of strong memory that one transaction may write. Each node applies them in one step
-and serves nothing else meanwhile; this many take about half a second.
+and serves nothing else meanwhile; this many take about half a second. The rows that a cascade
+deletes do not count, because a program cannot delete fewer.
 """
 
 STRONG_BYTES = 10 * 1024 * 1024
@@ -300,7 +304,7 @@ plus some headroom. Each node copies and stores it several times.
 """
 
 STRONG_BYTES_WITH_HISTORY = 48 * 1024 * 1024
-"""The same with its versions, which count towards no other limit. A message has at most 64 MiB."""
+"""The same with its versions and deletions. A message has at most 64 MiB."""
 
 REPLICATED_BYTES = 48 * 1024 * 1024
 """Maximum bytes that a transaction on eventual or causal memory may replicate. It travels in one
@@ -309,6 +313,9 @@ message of at most 64 MiB.
 
 SMALLER_STEPS = "write it in steps, by `each 1000 item in items { … }`"
 """The advice appended to the error for a transaction that is too large."""
+
+INLINE_COMMIT_ROWS = 10_000
+"""A larger commit is stored by a thread, however fast the disk is."""
 
 INLINE_COMMIT_SECONDS = 0.001
 """Commits faster than this run on the event loop, which is cheaper than a thread contending for the
@@ -749,7 +756,7 @@ GRACE_SECONDS = 30.0
 """How long running jobs may continue at shutdown, unless `[serve] grace` overrides it."""
 
 JOB_STATUS_MS = 24 * 3_600_000
-"""How long `job_status` knows a unique job that has ended."""
+"""How long the outcome of a unique job is kept, and that of one that an operator has retried."""
 
 JOB_RESULT_CHARS = 1024 * 1024
 """The largest result that `job_status` keeps. Larger ones belong in a slot."""
@@ -763,8 +770,9 @@ JOB_DUE_YEARS = 300
 CALLS_SHOWN = 1_000
 """Maximum jobs that a node lists for an operator. The rest appear once these are resolved."""
 
-DEAD_JOBS_SHOWN = 10
-"""The dead-lettered jobs on one page of the dashboard."""
+FAILING_JOBS_SHOWN = 10
+OUTCOMES_PER_REQUEST = 100
+"""The jobs on one page of the dashboard, and the retried ones that it can ask about at once."""
 
 ARGUMENT_SHOWN = 80
 """Characters of each argument shown in that list."""
@@ -981,6 +989,12 @@ SCAN_SECONDS = 2.0
 SCAN_PAGE_ROWS = 100
 """What one search of the support page may read, and the rows after which it lets requests run."""
 
+ROWS_RESTORED = 10_000
+"""The rows that the support page restores with their parent, which must fit one transaction."""
+
+DELETION_MS = 3_600_000
+"""How far apart the deletions of a row and of its children can be, to be restored together."""
+
 SORTED_BY_DEFAULT = 2_000
 """The support page lists Int keys in numeric order up to this many, since that takes a scan."""
 
@@ -1188,6 +1202,9 @@ SCHEMA_RETRY_SECONDS = 1.0
 
 RULE_FIRST_ROWS = 8
 """The first page of the rows that a rule checks. Each may cost a query."""
+
+CASCADE_PAGE_KEYS = 5_000
+"""The keys of a cascade that a node lists, or drops from its cache, in one step."""
 
 RULE_PAIRED_ROWS = 32
 """The changed rows that a rule compares with each partner, before it queries their groups."""

@@ -6,7 +6,7 @@ together with the rows; the rows that are not stored yet are overlaid. An index 
 time, and is used once it is complete.
 """
 
-from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Set
 from itertools import islice
 from typing import Any, NamedTuple, Protocol
 
@@ -22,6 +22,8 @@ from ...storage.rows import Key, TableEntry
 
 _SCAN_SPEEDUP = 8
 """How many times longer it takes to index a row in memory than to scan it."""
+_FILTER_SPEEDUP = 24
+"""How many times longer it takes to remove an entry than to pass it in a filter."""
 _ENTRY_BYTES = 80
 _FEW = 100
 """Up to this many entries are counted by reading them."""
@@ -214,15 +216,33 @@ class TableIndex[Indexed: IndexedTable]:
         except SomaError, ValueError:  # a row is corrupt, but the commit stands
             self.reset()
 
-    def before_deleting(self, keys: Collection[Key]) -> None:
-        """Remove the entries of many rows by range. Nothing else may happen before they go."""
-        if self._is_in_memory and self.index.has_one_entry and not self._memory.flags():
+    def before_deleting(self, keys: Set[Key]) -> bool:
+        """Remove the entries of many rows at once. Nothing else may happen before they go.
+
+        Returns whether the index needs to hear no more of them.
+        """
+        if self._recent is not None:
+            self._recent.stale.update(dict.fromkeys(keys))
+        if not self._is_in_memory or self._memory.flags():
+            return not (self.has_entries_in_memory or self.table.resident)
+        if len(keys) * _FILTER_SPEEDUP >= self.table.total():
+            self._memory.drop_rows(keys)
+            return True
+        if self.index.has_one_entry:
             remaining = set(keys)
             try:
                 self._memory.remove_runs(remaining, self.entries_of)
-                self._removed = set(keys) - remaining
             except SomaError:  # a row is corrupt, but the commit stands
                 self.reset()
+                return False
+            if not remaining:
+                return True
+            self._removed = set(keys) - remaining
+        return False
+
+    def purge(self) -> bool:
+        """Finish the work of `before_deleting`, and return whether any was left."""
+        return self._memory.purge()
 
     # --- building ---------------------------------------------------------------------------------
 
@@ -397,9 +417,9 @@ class TableIndexes[Indexed: IndexedTable](dict[str, TableIndex[Indexed]]):
         for one in self.values():
             one.written()
 
-    def before_deleting(self, keys: Collection[Key]) -> None:
-        for one in self.values():
-            one.before_deleting(keys)
+    def before_deleting(self, keys: Set[Key]) -> list[object]:
+        """Return the watchers that need to hear no more of these rows."""
+        return [index._changed for index in self.values() if index.before_deleting(keys)]
 
     def size_of_items(self, row: TableEntry) -> int:
         """Estimate the memory for the entries of a row's items, which can exceed the row's own."""
