@@ -54,6 +54,15 @@ def random_row(rng, org, faults=0):
     return {"org": org, "rank": rank, "tags": rng.sample("abc", rng.randrange(3))}
 
 
+@pytest.fixture(params=[True, False], ids=["filtered", "by runs"])
+def is_large_share(request, monkeypatch):
+    """Choose how an index in memory removes many rows."""
+    if not request.param:
+        monkeypatch.setattr("somart.core.backends.tables.indexes._FILTER_SPEEDUP", 0)
+    return request.param
+
+
+@pytest.mark.usefixtures("is_large_share")
 @pytest.mark.parametrize("seed", range(6))
 @pytest.mark.parametrize("cache", CACHES.values(), ids=CACHES)
 def test_indexes_follow_any_bulk_change(tmp_path, monkeypatch, cache, seed):
@@ -80,7 +89,9 @@ def test_indexes_follow_any_bulk_change(tmp_path, monkeypatch, cache, seed):
 
 
 @pytest.mark.parametrize("cache", CACHES.values(), ids=CACHES)
-def test_the_rows_of_a_tenant_go_without_computing_their_entries(tmp_path, monkeypatch, cache):
+def test_the_rows_of_a_tenant_go_without_computing_their_entries(
+    tmp_path, monkeypatch, cache, is_large_share
+):
     monkeypatch.setattr(limits, "ROWS_PER_PAGE", 10)
     rng = Random(1)
     rows = {str(key): random_row(rng, key % 3) for key in range(300)}
@@ -92,6 +103,7 @@ def test_the_rows_of_a_tenant_go_without_computing_their_entries(tmp_path, monke
         computed = counted(patch, Index, "entries")
         indexed.commit({key: None for key, row in rows.items() if row["org"] != 1})
         indexed.engine.flush()
-    assert len(computed) == 2 * len(TENANT_FIRST)  # one row of each tenant
+    # A filter needs no row, and a run needs one of its tenant.
+    assert len(computed) == (0 if cache and is_large_share else 2 * len(TENANT_FIRST))
     indexed.assert_has({key: row for key, row in rows.items() if row["org"] == 1})
     indexed.engine.close()
