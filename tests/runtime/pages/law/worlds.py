@@ -54,6 +54,10 @@ SHOP = World(
         let order = Orders.checkout(cart, { email: "b@example.com", name: marked(40 + org) }).id
         let data = { id: "charge-{org}", order, amount: 5000, currency: "EUR" }
         Payments.receive({ id: "notice", type: "charge.succeeded", data })
+        Vouchers.create_voucher(event, { code: "free-0", discount: PercentOff { percent: 100 } })
+        let payment = Payments.book_refund("charge-{org}", 5).id
+        refunds.set(90 + org, { id: 90 + org, org, order, payment, amount: 5, state: Unknown })
+        Payments.total_refunds(order)
     }
     Events.create_event(1, { slug: "draft", name: marked(50), starts: utc_now() + 30d })
     """,
@@ -62,6 +66,7 @@ SHOP = World(
     | {
         "slug": ["gig-1", "opera", "circus", "fair"],
         "zone": ["UTC", "Europe/Berlin"],
+        "time": ["19:30"],
         "currency": ["EUR", "CHF"],
         "code": ["free-1", "free-2", "free-3"],
         "quotas": [[1], [1], [2], [1, 3]],
