@@ -143,7 +143,8 @@ def served_shop(package, folder, database_url):
         storage = ["--database", database_url] if database_url else ["--data", str(folder / "data")]
         command = [sys.executable, "-u", "-m", "shop", "-p", "0", "--quiet", *storage]
         nodes = []
-        for name in ["a", "b"] if database_url else ["a"]:
+        names = ["a", "b"] if database_url else ["a"]
+        for name in names:
             node = Node(command, name, folder / f"{name}.log", cwd=package, env=environment)
             nodes.append(stack.enter_context(node).wait_ready())
         yield nodes, provider
