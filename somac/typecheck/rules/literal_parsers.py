@@ -91,7 +91,9 @@ def _zone(_name: str, zone: Any) -> None:
 
 
 def _zone_or_locale(name: str, given: Any) -> None:
-    _zone(name, given.get("zone", "UTC") if type(given) is dict else given)
+    zone = given.get("zone", "UTC") if type(given) is dict else given
+    if zone is not COMPUTED:
+        _zone(name, zone)
 
 
 def _time(name: str, time: Any) -> None:

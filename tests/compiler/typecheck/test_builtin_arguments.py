@@ -108,6 +108,7 @@ def test_a_call_that_worked_in_a_release_is_no_error():
     [
         "on f(text: String) { str_at(text, len(text) / 2) }",
         "on f(ms: Int) { format_time(ms / 2) }",
+        "on f(at: DateTime, zone: String) { display(at, { zone }) }",
         "on _f<T>(value: T, rows: List<T>) { escape_html(value) + to_csv(rows) }",
     ],
 )
