@@ -7,7 +7,18 @@ from typing import Any
 
 from .. import ops
 from ..errors import FAILURES, REQUIRE_FAILED, TYPE, as_soma_error
-from ..model.rule_spec import ANYWHERE, BY_KEY, CHANGES, INVARIANT, RulePart, RuleRead, RuleSpec
+from ..model.rule_spec import (
+    ANYWHERE,
+    BY_KEY,
+    CHANGES,
+    FIXED_TENANT,
+    FOREIGN_KEY,
+    INVARIANT,
+    TENANT_REFERENCE,
+    RulePart,
+    RuleRead,
+    RuleSpec,
+)
 from ..storage.index_ranges import IndexUnusable
 from ..storage.interface import KeyRange
 from ..storage.rows import Key, TableEntry
@@ -50,6 +61,14 @@ class Condition(Check):
         """Whether it speaks only of the rows of its first read, and not of every id."""
         listed = self.tables[0] if self.is_per_row else (source for _, source in self.roots)
         self.sources = [] if part.over == CHANGES else list(dict.fromkeys(listed))
+        self.is_about_stored_rows = part.over not in ("", CHANGES)
+        # A deleted row has neither a reference nor a tenant.
+        is_link = rule.kind in (FOREIGN_KEY, TENANT_REFERENCE, FIXED_TENANT)
+        self.ignores_deletions = [
+            is_link or self.is_about_stored_rows,
+            *(bool(read.pair_method) for read in part.reads[1:]),
+        ]
+        """For each read, whether the condition cannot become false because that loses a row."""
         self.periods = part.periods and Periods(self.tables[0][0], part.periods, self._applies)
 
     def id_of(self, read: RuleRead, source: Source, key: Key, entry: TableEntry | None) -> Id:

@@ -172,10 +172,10 @@ class IncrementalCheck:
         keys = self._changes.get(source.table, ())
         if not keys:
             return keys
-        read, written = self._reads[at], self._transaction.writes[source.table].data
-        if self._ignores_deletions(at):
-            return [key for key in walked(keys) if written[key] is not None]
-        notes = self._transaction.cascaded
+        written = self._transaction.writes[source.table].data
+        if self._condition.ignores_deletions[at]:
+            return [key for key in keys if written[key] is not None]
+        read, notes = self._reads[at], self._transaction.cascaded
         if notes is None or read.parent is None or read.rows != BY_KEY or read.defaults:
             return keys
         # A row that refers to a key after its cascade is a written one, which is tested anyway.
@@ -188,21 +188,9 @@ class IncrementalCheck:
             if written[key] is not None or key not in settled or key == "null"
         ]
 
-    def _ignores_deletions(self, at: int) -> bool:
-        """Return whether the condition cannot become false because a read loses a row."""
-        if at > 0:
-            return bool(self._reads[at].pair_method)
-        # A deleted row has neither a reference nor a tenant.
-        is_link = self._condition.rule.kind in (FOREIGN_KEY, TENANT_REFERENCE, FIXED_TENANT)
-        return is_link or self._is_about_stored_rows
-
-    @property
-    def _is_about_stored_rows(self) -> bool:
-        return self._condition.part.over not in ("", CHANGES)
-
     def _is_deleted(self, one: Id) -> bool:
         """Return whether an id is that of a deleted row, about which the condition says nothing."""
-        if not (self._is_about_stored_rows and isinstance(one, str)):
+        if not (self._condition.is_about_stored_rows and isinstance(one, str)):
             return False
         pending = self._transaction.writes.get(self._condition.sources[0].table)
         return pending is not None and pending.data.get(escaped(one), _UNWRITTEN) is None
@@ -372,7 +360,7 @@ class IncrementalCheck:
         if not rows:
             return
         if read.rows != ANYWHERE and read.parent is None:
-            await test(self._condition.id_of(read, source, *row) for row in walked(rows))
+            await test(self._condition.id_of(read, source, *row) for row in rows)
         elif read.parent is None or (targets := _targets(read, source, rows)) is None:
             await test(await fetched(lambda: list(self._all_ids())))
         else:
@@ -476,7 +464,7 @@ class IncrementalCheck:
         """Return the key, the stored version and the new one of each row that has been set."""
         transaction, table = self._transaction, source.table
         new = {key: transaction.writes[table].data[key] for key in self._changes.get(table, ())}
-        old = self._stored_rows(source, new)
+        old = gather(partial(transaction.base.get, table, key) for key in new)
         return [
             (key, before, now) for (key, now), before in zip(new.items(), old, strict=True) if now
         ]

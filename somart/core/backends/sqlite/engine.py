@@ -412,7 +412,7 @@ class StandaloneEngine(StoreOf[Table, LocalReader]):
     def commit(self, transaction: Commit[Table, LocalReader]) -> int:
         """Apply a transaction in memory, and queue it for the disk. See `Store.commit`."""
         # Nothing below suspends, so the reads are still valid when the writes are applied.
-        ticket = self.confirm(transaction.base, transaction.writes.values())
+        ticket = self.confirm(transaction.base, transaction.writes)
         if transaction.writes:
             prepare_writes(transaction.writes, final_key, self.record_key)
             # Encoding can reject a value, so it comes before any table is changed.
@@ -424,10 +424,13 @@ class StandaloneEngine(StoreOf[Table, LocalReader]):
                 return self.ticket_after(self.enqueue(changes, undo))
         return ticket
 
-    def confirm(self, reader: LocalReader, writes: Iterable[TableWrites] = ()) -> int:
+    def confirm(
+        self, reader: LocalReader, writes: Mapping[Table, TableWrites] | None = None
+    ) -> int:
         """See `Store.confirm`. What a reader has seen is true once it is durable."""
         if isinstance(reader, SnapshotReader):
-            return self.ticket_after(reader.confirm(any(part.data for part in writes)))
+            has_writes = any(pending.data for pending in (writes or {}).values())
+            return self.ticket_after(reader.confirm(has_writes))
         if reader.reads is not None:
             reader.reads.validate()
         return self.ticket_after(reader.wait_for)

@@ -33,7 +33,7 @@ def counted_key(
 
 
 def address_key(address: str) -> str:
-    return f"address {_network_of(address)}"
+    return f"address {network_of(address)}"
 
 
 def _argument_text(value: Value) -> str:
@@ -45,7 +45,7 @@ def _argument_text(value: Value) -> str:
     return described_text(value).strip().casefold()
 
 
-def _network_of(address: str) -> str:
+def network_of(address: str) -> str:
     """Return an IPv6 address as its /64, all of which one client can use."""
     try:
         return str(IPv6Network((address, 64), strict=False)) if ":" in address else address
