@@ -13,7 +13,7 @@ from tests.compiler.edits.warm_and_cold import assert_equal, cold, lowered_cells
 from tests.support.paths import ROOT
 from tests.support.soak_cases import ci_keeps
 
-pytestmark = pytest.mark.slow
+pytestmark = [pytest.mark.slow, pytest.mark.timeout(1800)]
 EXAMPLES = sorted(manifest.parent.name for manifest in ROOT.glob("examples/*/soma.toml"))
 PRODUCT = "product"
 
