@@ -48,6 +48,7 @@ DEPEND_ON_THE_VALUE = {
     "delegate.variant",  # it works if a cell has the variant's name
     *("hand_over.date", "hand_over.datetime", "hand_over.uuid"),  # Strings that name no workflow
     *("parse_time.datetime", "parse_time.uuid"),  # as a format, each matches only itself
+    "set_clock.datetime",  # the sample is in the past, and a running clock cannot go back
 }
 """The builtins and samples that fail here, although the type alone does not decide that."""
 
@@ -136,7 +137,7 @@ def test_no_builtin_silently_turns_a_lambda_into_text():
         "from_json",
     }
     taking_any_value = {"to_string", "to_int", "to_float", "to_json", "type_of", "print"}
-    taking_any_value.add("within_tenant")  # which ignores what is no key
+    taking_any_value |= {"within_tenant", "drop_by_position"}  # which ignore what is no key
     assert silent - calling == passing_on | taking_any_value
 
 
