@@ -39,6 +39,7 @@ def test_the_call_of_a_parameter_does_not_depend_on_similar_handlers():
 
 
 SUMMARIZED = """
+    ProgramRights._confined
     Signatures.is_called Code.replaced_fields sent_events KeyMethods.begin_handler
     ProgramEffects._by_slot ProgramPlans._used_bodies ProgramRights.__init__ ProgramTypes.checked
     protected_flow ProtectedFlow._protected _anonymous _jobs _unrouted
