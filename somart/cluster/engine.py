@@ -224,6 +224,10 @@ class ClusterEngine(StoreOf[Table, AnyReader]):
         """See `Store.maintain`."""
         await maintain(self)
 
+    @property
+    def has_long_write(self) -> bool:
+        return self.local.has_long_write
+
     def index_some(self) -> bool:
         return self.local.index_some()
 

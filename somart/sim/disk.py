@@ -52,8 +52,8 @@ class SimulatedRows:
     def some(self, keys: Sequence[Key]) -> Items:
         return [(key, cached) for key in keys if (cached := self.read(key)) is not None]
 
-    def present(self, keys: Sequence[Key]) -> list[Key]:
-        return list(filter(self.has, keys))
+    def count_of(self, keys: Sequence[Key]) -> int:
+        return sum(map(self.has, keys))
 
     def has(self, key: Key, now: int = 0) -> bool:
         row = self._rows().get(key)

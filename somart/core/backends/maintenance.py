@@ -19,6 +19,10 @@ class Maintained(Protocol):
     def sweep_on(self) -> int:
         """Delete more expired rows. Returns the ticket to wait for, or DURABLE if none are left."""
 
+    @property
+    def has_long_write(self) -> bool:
+        """Whether a large commit is not stored yet. A step of a build would wait for its end."""
+
     def index_some(self) -> bool:
         """Build indexes for a few milliseconds, and return whether work remains."""
 
@@ -37,7 +41,7 @@ async def maintain(engine: Maintained) -> None:
                 await _succeeds(engine, ticket)
             next_sweep = begin + limits.SWEEP_SECONDS
         ticket = engine.sweep_on()
-        more = engine.index_some()
+        more = not engine.has_long_write and engine.index_some()
         taken = trio.current_time() - begin
         if ticket != DURABLE and await _succeeds(engine, ticket):
             more, taken = True, trio.current_time() - begin

@@ -315,7 +315,10 @@ SMALLER_STEPS = "write it in steps, by `each 1000 item in items { … }`"
 """The advice appended to the error for a transaction that is too large."""
 
 INLINE_COMMIT_ROWS = 10_000
-"""A larger commit is stored by a thread, however fast the disk is."""
+"""A larger commit is stored by a thread, however fast the disk is, and reads continue meanwhile."""
+
+WRITE_STEP_ROWS = 250
+"""Rows or index entries that such a commit stores before the next read may run."""
 
 INLINE_COMMIT_SECONDS = 0.001
 """Commits faster than this run on the event loop, which is cheaper than a thread contending for the

@@ -117,6 +117,13 @@ class ChangedEntries(SortedEntries):
                 self.by_key[key] = entries
         self.stale.clear()
 
+    def skip_deleted(self, deleted: Set[Key]) -> None:
+        """Do the work of `update` for many deleted rows at once, unless they have entries here."""
+        known = self.by_key
+        self.stale = dict.fromkeys(key for key in self.stale if key not in deleted or key in known)
+        no_entries: list[bytes] = []
+        self.by_key = dict.fromkeys(deleted, no_entries) | known
+
     def over[Item](
         self, read: Callable[[Listing[Item]], list[Item]], question: Listing[Item], own: list[Item]
     ) -> list[Item]:

@@ -27,7 +27,7 @@ def test_triggers_maintain_row_counts(before: list[str]) -> None:
     def put(keys: list[str]) -> None:
         base.executemany("INSERT INTO t1 VALUES (?, 1, 'int', 0, 0)", [(key,) for key in keys])
 
-    def run(_table: Table, sql: str, values: Any) -> list[tuple[Any, ...]]:
+    def run(_table: Table, sql: str, values: Any, _is_overlaid: bool) -> list[tuple[Any, ...]]:
         return base.execute(sql, tuple(values)).fetchall()
 
     def change(script: str) -> None:
@@ -97,7 +97,7 @@ def test_a_small_table_is_sized_without_a_scan_of_all_tables() -> None:
         "CREATE TABLE t1(key PRIMARY KEY); CREATE TABLE soma_counts(tbl, visible, reserved)"
     )
 
-    def run(_table: Table, sql: str, values: Any) -> list[tuple[Any, ...]]:
+    def run(_table: Table, sql: str, values: Any, _is_overlaid: bool) -> list[tuple[Any, ...]]:
         statements.append(sql)
         return base.execute(sql, tuple(values)).fetchall()
 

@@ -11,7 +11,7 @@ program's tables also have checksums (`row_checksums.py`). Indexes are here too
 import re
 import threading
 from collections.abc import Callable, Iterable, Iterator, Sequence
-from contextlib import suppress
+from contextlib import nullcontext, suppress
 from functools import lru_cache, partial
 from itertools import chain, repeat
 from pathlib import Path
@@ -31,6 +31,7 @@ from ..tables.table import StoredRows, Table
 from . import staging_tables
 from .disk_health import REMEDY, StorageHealth, damaged_error, storage_error
 from .encryption import SEALED, Cipher, check_key, load_key
+from .long_write import LongWrite
 from .member_directory import reject_etcd_member, reject_strong_member, reject_unapplied_log
 from .row_checksums import (
     ADDED_OR_MISSING,
@@ -48,6 +49,7 @@ lazy from .table_rows import SqlRows, row_count_script
 
 Row = tuple[Any, ...] | None
 Changes = StoredRows
+_PartsOfTables = Callable[[dict[str, list[Any]]], Iterable[tuple[str, Sequence[Any]]]]
 
 Role = Literal["standalone", "member", "tool"]
 """The kind of process that opens a file: standalone, a cluster node, or a tool such as restore."""
@@ -176,6 +178,7 @@ class Database:
         self._cursor = self._connection.cursor()
         """A cursor for the lock holder. A new one per statement would add 20% to a short one."""
         self._checksums = RowChecksums(self._connection)
+        self.long_write = LongWrite(self._connection, self._lock)
         self._indexes: IndexTables | None = None
         try:
             self._acquire_lock()
@@ -392,7 +395,7 @@ class Database:
         name = self._sql.get(table.name + staging_tables.NEXT if successor else table.name)
         if name is None:
             return None
-        return SqlRows(table, name, self, self._value, self._values)
+        return SqlRows(table, name, self, self._value, self._values, isinstance(table, StoredTable))
 
     def _values(
         self, table: Table, keys: Sequence[Key], tags: Sequence[str], stored: Sequence[Any]
@@ -410,16 +413,25 @@ class Database:
             damage = self.mark_damaged(table, str(error))
             raise (error if tag == SEALED else damage) from error
 
-    def select(self, table: Table, sql: str | CheckedSelect, args: Sequence[Any]) -> list[Any]:
+    def select(
+        self, table: Table, sql: str | CheckedSelect, args: Sequence[Any], is_overlaid: bool = False
+    ) -> list[Any]:
         """See `SqlFile.select`."""
         if table.name in self.condition.damaged:
             raise damaged_error(table.name)
-        while not self._lock.acquire(True, limits.READ_WAIT_SECONDS):
-            self.on_wait()
+        lock = self.lock_for_read(is_overlaid)
         try:
             return self._select(table, sql, args)
         finally:
-            self._lock.release()
+            lock.release()
+
+    def lock_for_read(self, is_overlaid: bool) -> threading.Lock:
+        """Acquire and return the lock for a read. See `SqlFile.select`."""
+        while True:
+            lock = self.long_write.read_lock if is_overlaid else self._lock
+            if lock.acquire(True, limits.READ_WAIT_SECONDS):
+                return lock
+            self.on_wait()
 
     def _select(self, table: Table, sql: str | CheckedSelect, args: Sequence[Any]) -> list[Any]:
         try:
@@ -603,7 +615,11 @@ class Database:
         try:
             if not self._recorded or self._owed:
                 self._run_deferred_setup()
-            self._store(changes)
+            if len(changes) > limits.INLINE_COMMIT_ROWS:
+                with self.long_write.running():
+                    self._store(changes, self._in_steps)
+            else:
+                self._store(changes)
         except apsw.FullError as error:
             condition.full = str(error)
             if not self._checkpoint_wal():
@@ -628,7 +644,7 @@ class Database:
             return False
         return bool(0 < records == moved)
 
-    def _store(self, changes: Changes) -> None:
+    def _store(self, changes: Changes, in_parts: _PartsOfTables = dict.items) -> None:
         puts: dict[str, list[Any]] = {}
         deletes: dict[str, list[Any]] = {}
         for (name, key), row in changes.items():
@@ -654,10 +670,10 @@ class Database:
                 )
             if indexes is not None:
                 indexes.update(changes, sql)
-            for name, rows in deletes.items():
+            for name, rows in in_parts(deletes):
                 cursor.executemany(f'DELETE FROM "{sql[name]}" WHERE key = ?', rows)
                 sums.delete(sql[name], rows)
-            for name, rows in puts.items():
+            for name, rows in in_parts(puts):
                 cursor.executemany(_upsert_sql(sql[name]), rows)
                 sums.put(sql[name], rows)
             name = ""
@@ -672,6 +688,13 @@ class Database:
             if self._connection.in_transaction:
                 self._connection.execute("ROLLBACK")
             raise
+
+    def _in_steps(self, rows: dict[str, list[Any]]) -> Iterator[tuple[str, Sequence[Any]]]:
+        """Do what `rows.items()` does, in the steps of a long write."""
+        with self._indexes.without_triggers() if self._indexes and rows else nullcontext():
+            for name, table_rows in rows.items():
+                for part in self.long_write.steps(table_rows):
+                    yield name, part
 
     def _commit(self, statement: str = "COMMIT", row: Row = None) -> None:
         """Commit, and rule out that a failed commit takes effect later.

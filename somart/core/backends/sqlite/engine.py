@@ -606,6 +606,11 @@ class StandaloneEngine(StoreOf[Table, LocalReader]):
             self.sweep()
         return DURABLE if self.commits.last == before else self.commits.last
 
+    @property
+    def has_long_write(self) -> bool:
+        """See `Maintained.has_long_write`."""
+        return self.commits.large > self.commits.settled
+
     def index_some(self) -> bool:
         """See `Maintained.index_some`."""
         if self.database is not None and self.database.purge_replaced_rows():

@@ -8,11 +8,11 @@ cannot leave an index outdated.
 from __future__ import annotations
 
 import threading
-from collections.abc import Callable, Collection, Generator, Iterable, Iterator, Mapping
+from collections.abc import Callable, Collection, Generator, Iterator, Mapping, Set
 from contextlib import closing, contextmanager, suppress
 from dataclasses import dataclass
 from functools import cache, partial
-from itertools import islice, product
+from itertools import filterfalse, islice, product
 from operator import itemgetter
 from typing import Any, Protocol
 from unicodedata import unidata_version
@@ -21,10 +21,18 @@ import apsw
 
 from ...base import limits
 from ...errors import SomaError
-from ...storage.deleted_runs import deleted_runs
 from ...storage.index_keys import successor
 from ...storage.index_ranges import IndexRange, IndexUnusable
-from ...storage.indexes import FIRST, FORMAT, MARKER, Index, flags_of, index_key_of, index_of
+from ...storage.indexes import (
+    FIRST,
+    FORMAT,
+    MARKER,
+    Index,
+    flags_of,
+    index_key_of,
+    index_of,
+    keys_of,
+)
 from ...storage.rows import Key, TableEntry
 from ...storage.value_codec import decode
 from ..tables.indexes import SavedEntries
@@ -33,7 +41,9 @@ from .disk_health import StorageHealth
 from .encryption import SEALED
 from .index_batch import IndexBatch
 from .index_catalog import CATALOG, EVENTS, BuildReason, register, remove, triggers_of
+from .index_deletions import IndexDeletion
 from .index_snapshots import IndexSnapshots, Sources
+from .long_write import LongWrite
 from .table_rows import SqlRows
 
 _ANY_UNICODE = f"{FORMAT + 1}, Unicode "
@@ -52,6 +62,8 @@ CREATE TEMP TABLE IF NOT EXISTS soma_removed(id, entry, PRIMARY KEY (id, entry))
 Being a table, it is rolled back with a commit that fails."""
 _ADVANCE = "UPDATE soma_indexes SET next_key = ? WHERE id = ?"
 _REMOVED = "SELECT entry FROM soma_removed WHERE id = ? AND entry BETWEEN ? AND ?"
+_FILTER_SPEEDUP = 16
+"""How many times longer it takes to delete the entries of a row than to pass them in a filter."""
 _UNREADABLE = TableEntry(b"")
 """Stands for a corrupt or encrypted row. It has no fields, so it makes queries scan."""
 
@@ -63,7 +75,9 @@ class IndexedFile(Protocol):
     """See `Database`."""
 
     condition: StorageHealth
-    on_wait: Callable[[], None]
+    long_write: LongWrite
+
+    def lock_for_read(self, is_overlaid: bool) -> threading.Lock: ...
 
 
 @dataclass(frozen=True)
@@ -116,6 +130,11 @@ class SqlIndex:
 
     def count(self, wanted: IndexRange, without: Collection[Key]) -> int:
         with self.file.reading(self) as source:
+            # During a long write, the hidden rows may not match their entries.
+            is_unsettled = without and self.file.long_write.is_running
+            if is_unsettled or len(without) > limits.INLINE_COMMIT_ROWS:
+                keys = keys_of(self._passing(source, wanted, False))
+                return len(keys) - sum(map(without.__contains__, keys))
             if wanted.tests:
                 total = sum(1 for _ in self._passing(source, wanted, False))
             else:
@@ -146,6 +165,7 @@ class IndexTables:
         self, connection: apsw.Connection, lock: threading.Lock, file: IndexedFile
     ) -> None:
         self._connection, self._lock, self._file = connection, lock, file
+        self.long_write = file.long_write
         self.run: Callable[..., Any] = connection.execute
         self.tables: dict[SqlIndex, int] = {}
         self.next_keys: dict[SqlIndex, str | None] = {}
@@ -192,18 +212,16 @@ class IndexTables:
 
     @contextmanager
     def locked(self) -> Iterator[None]:
-        while not self._lock.acquire(True, limits.READ_WAIT_SECONDS):
-            self._file.on_wait()
+        lock = self._file.lock_for_read(is_overlaid=False)
         try:
             yield
         finally:
-            self._lock.release()
+            lock.release()
 
     @contextmanager
     def reading(self, index: SqlIndex) -> Iterator[str]:
         """Hold the lock, and yield the SQL for a range of an index. Raises IndexUnusable."""
-        while not self._lock.acquire(True, limits.READ_WAIT_SECONDS):
-            self._file.on_wait()
+        lock = self._file.lock_for_read(is_overlaid=True)
         try:
             if not index.complete:
                 raise IndexUnusable
@@ -212,7 +230,7 @@ class IndexTables:
             self._damaged.add(index)
             raise IndexUnusable from error
         finally:
-            self._lock.release()
+            lock.release()
 
     def row(self, table: str, key: Key) -> TableEntry | None:
         found = self.run(f'SELECT * FROM "{table}" WHERE key = ?', (key,)).fetchall()
@@ -223,59 +241,85 @@ class IndexTables:
         written: dict[str, dict[Key, Any]] = {}
         for (name, key), row in changes.items():
             written.setdefault(sql.get(name, name), {})[key] = row
-        old = cache(self.row)
+
+        @cache
+        def old(table: str, key: Key) -> TableEntry | None:
+            self.long_write.pause()
+            return self.row(table, key)
 
         @cache
         def new(table: str, key: Key) -> TableEntry | None:
             rows = written.get(table, {})
             return _decoded(rows[key]) if key in rows else old(table, key)
 
-        for index, number in self.tables.items():
+        for index in self.tables:
             rows, is_unaffected = index.rows, index.index.is_unaffected
             try:
-                remaining = self._delete_runs(index, written.get(rows, {}), old)
+                done = self._delete_unread(index, written.get(rows, {}), old)
                 keys = {
-                    key for key in remaining if not is_unaffected(old(rows, key), new(rows, key))
+                    key
+                    for key in filterfalse(done.__contains__, written.get(rows, ()))
+                    if not is_unaffected(old(rows, key), new(rows, key))
                 }
-                keys.update(written.get(index.states, ()))
-                before = {*index.entries_of(key, old) for key in keys}
-                after = {*index.entries_of(key, new) for key in keys}
-                self._write(f"DELETE FROM soma_index_{number} WHERE entry = ?", before - after)
-                self._insert(number, after - before)
-                if index in self._batches:
-                    removed = list(filter(self._batches[index].covers, before - after))
-                    self._write(f"INSERT OR IGNORE INTO soma_removed VALUES ({number}, ?)", removed)
+                keys.update(filterfalse(done.__contains__, written.get(index.states, ())))
+                self._replace_entries(index, keys, old, new)
             except apsw.CorruptError:
                 self._damaged.add(index)
                 raise
 
-    def _delete_runs(
-        self, index: SqlIndex, written: Mapping[Key, Any], old: RowOf
-    ) -> Iterable[Key]:
-        """Delete the `deleted_runs` of a bulk change, and return the other written keys."""
-        if len(written) <= limits.ROWS_PER_PAGE or not (
-            index.complete and index.index.has_one_entry
-        ):
-            return written
-        table = f"soma_index_{self.tables[index]}"
-        if self.run(f"SELECT 1 FROM {table} WHERE entry < ? LIMIT 1", (FIRST,)).fetchall():
-            return written  # a marker
+    def _replace_entries(self, index: SqlIndex, keys: set[Key], old: RowOf, new: RowOf) -> None:
+        before: set[bytes] = set()
+        after: set[bytes] = set()
+        for part in self.long_write.steps(keys):
+            before.update(*(index.entries_of(key, old) for key in part))
+            after.update(*(index.entries_of(key, new) for key in part))
+        number = self.tables[index]
+        self._write(f"DELETE FROM soma_index_{number} WHERE entry = ?", before - after)
+        self._insert(number, after - before)
+        if index in self._batches:
+            removed = list(filter(self._batches[index].covers, before - after))
+            self._write(f"INSERT OR IGNORE INTO soma_removed VALUES ({number}, ?)", removed)
 
-        def entries_from(entry: bytes, backwards: bool) -> Iterator[bytes]:
-            rest = "< ? ORDER BY entry DESC" if backwards else ">= ? ORDER BY entry"
-            with closing(
-                self.run(f"SELECT entry FROM {table} WHERE entry {rest}", (entry,))
-            ) as rows:
-                yield from map(itemgetter(0), rows)
-
+    def _delete_unread(self, index: SqlIndex, written: Mapping[Key, Any], old: RowOf) -> Set[Key]:
+        """Delete the entries of many deleted rows where that needs no row. Return their keys."""
+        if len(written) <= limits.ROWS_PER_PAGE:
+            return frozenset()
         deleted = {key for key, row in written.items() if row is None}
-        for run in deleted_runs(deleted, partial(index.entries_of, row=old), entries_from):
-            self.run(f"DELETE FROM {table} WHERE entry BETWEEN ? AND ?", run)
-        return [key for key, row in written.items() if row is not None or key in deleted]
+        table = f"soma_index_{self.tables[index]}"
+        deletion, remaining = IndexDeletion(self._connection, table, self.long_write), set(deleted)
+        if index.complete and index.index.has_one_entry:
+            deletion.by_runs(remaining, partial(index.entries_of, row=old))
+        if remaining and self._has_at_most(index.rows, len(remaining) * _FILTER_SPEEDUP):
+            self._batches.pop(index, None)  # a build reads the rows of that batch again
+            deletion.by_filter(remaining)
+            return deleted
+        return deleted - remaining
+
+    def _has_at_most(self, table: str, rows: int) -> bool:
+        """Return False also if the table's rows are not counted."""
+        if not self._connection.table_exists("main", "soma_counts"):
+            return False
+        sql = "SELECT 1 FROM soma_counts WHERE tbl = ? AND visible <= ?"
+        return bool(self.run(sql, (table, rows)).fetchall())
+
+    @contextmanager
+    def without_triggers(self) -> Iterator[None]:
+        """Spare a long write the triggers that are suppressed anyway, but run for each row.
+
+        If the block fails, the rollback restores them.
+        """
+        triggers = {*triggers_of(self._connection, number) for number in self.tables.values()}
+        listed = self.run("SELECT name, sql FROM sqlite_master WHERE type = 'trigger'")
+        definitions = {name: sql for name, sql in listed if name in triggers}
+        for name in definitions:
+            self.run(f'DROP TRIGGER "{name}"')
+        yield
+        for sql in definitions.values():
+            self.run(sql)
 
     def _write(self, sql: str, entries: Collection[bytes]) -> None:
-        if entries:
-            self._connection.executemany(sql, zip(sorted(entries)))
+        for part in self.long_write.steps(sorted(entries)):
+            self._connection.executemany(sql, zip(part))
 
     def _insert(self, number: int, entries: Collection[bytes]) -> None:
         self._write(f"INSERT OR IGNORE INTO soma_index_{number} VALUES (?)", entries)

@@ -32,8 +32,14 @@ _RESERVED = "{0} >= '__' AND {0} < '_`'"
 class SqlFile(Protocol):
     """The file that stores a table. Reads raise SomaError on failure, including corruption."""
 
-    def select(self, table: Table, sql: str | CheckedSelect, args: Sequence[Any]) -> list[Any]:
-        """Return the rows of a statement; a `CheckedSelect` compares their checksums."""
+    def select(
+        self, table: Table, sql: str | CheckedSelect, args: Sequence[Any], is_overlaid: bool, /
+    ) -> list[Any]:
+        """Return the rows of a statement; a `CheckedSelect` compares their checksums.
+
+        `is_overlaid` means that the caller hides the stored rows of unstored keys. It then need
+        not wait for the end of a `LongWrite`.
+        """
 
     def run_script(self, script: str) -> None:
         """Run a script in one transaction."""
@@ -46,11 +52,18 @@ class SqlFile(Protocol):
 
 
 class SqlRows:
-    """A `RowStore` on the SQL table `name`."""
+    """A `RowStore` on the SQL table `name`. For `is_overlaid`, see `SqlFile.select`."""
 
     def __init__(
-        self, table: Table, name: str, file: SqlFile, reveal: Reveal, reveal_all: RevealAll
+        self,
+        table: Table,
+        name: str,
+        file: SqlFile,
+        reveal: Reveal,
+        reveal_all: RevealAll,
+        is_overlaid: bool = False,
     ) -> None:
+        self._is_overlaid = is_overlaid
         self._ends = table.rules.ttl is not None
         self.name = name
         self._table = table
@@ -62,7 +75,7 @@ class SqlRows:
         self._unexpired = query(name, f"{{}} WHERE key = ? AND {_UNEXPIRED}", keys_only=True)
 
     def _run(self, sql: str | CheckedSelect, args: Sequence[Any]) -> list[tuple[Any, ...]]:
-        return self._file.select(self._table, sql, args)
+        return self._file.select(self._table, sql, args, self._is_overlaid)
 
     # --- numbers ---------------------------------------------------------------------------------
 
@@ -139,7 +152,7 @@ class SqlRows:
         """See `RowStore`."""
         table = self._table
         try:
-            found = self._file.select(table, self._one, (key,))
+            found = self._file.select(table, self._one, (key,), self._is_overlaid)
         except UnicodeEncodeError:
             return None  # no stored key has a lone surrogate
         if not found:
@@ -152,10 +165,10 @@ class SqlRows:
         """See `RowStore`."""
         return self._items(self._run(_keys_query(self.name, len(keys)), keys))
 
-    def present(self, keys: Sequence[Key]) -> list[Key]:
+    def count_of(self, keys: Sequence[Key]) -> int:
         """See `RowStore`."""
-        rows = self._run(_keys_query(self.name, len(keys), keys_only=True), keys)
-        return [key for key, _ in rows]
+        source = _keys_source(len(keys)).format(f'"{self.name}"')
+        return self._value(f"SELECT count(*) FROM {source}", 0, *keys) if keys else 0
 
     def _items(self, rows: list[tuple[Any, ...]]) -> Items:
         """Decode rows column by column, so that the loops run in builtins."""
@@ -223,11 +236,14 @@ class SqlRows:
 
 
 @lru_cache(maxsize=1_024)
-def _keys_query(name: str, keys: int, keys_only: bool = False) -> CheckedSelect:
-    """Return the query for the rows of this many keys. `IN` would first sort them into a tree."""
+def _keys_query(name: str, keys: int) -> CheckedSelect:
+    return query(name, _keys_source(keys))
+
+
+def _keys_source(keys: int) -> str:
+    """Return what selects the rows of this many keys. `IN` would first sort them into a tree."""
     listed = ", ".join(["(?)"] * keys)
-    source = f"(VALUES {listed}) AS wanted CROSS JOIN {{}} ON key = wanted.column1"
-    return query(name, source, keys_only)
+    return f"(VALUES {listed}) AS wanted CROSS JOIN {{}} ON key = wanted.column1"
 
 
 def row_count_script(name: str, ends: bool, known: StoredCounts | None = None) -> str:

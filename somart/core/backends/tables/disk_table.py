@@ -11,6 +11,7 @@ collisions.
 
 from collections import OrderedDict
 from collections.abc import Callable, Iterator, Mapping, Sequence
+from itertools import compress
 from operator import attrgetter, itemgetter
 from typing import Any, NamedTuple, Protocol
 from weakref import WeakSet
@@ -73,8 +74,8 @@ class RowStore(Protocol):
     def some(self, keys: Sequence[Key]) -> Items:
         """Return the rows for up to `limits.KEYS_AT_ONCE` keys, in any order."""
 
-    def present(self, keys: Sequence[Key]) -> list[Key]:
-        """Return those of up to `limits.KEYS_AT_ONCE` keys that have a row."""
+    def count_of(self, keys: Sequence[Key]) -> int:
+        """Return how many of up to `limits.ROWS_PER_PAGE` distinct keys have a row."""
 
     def has(self, key: Key, now: int = 0) -> bool:
         """Return whether `key` has a row that has not expired."""
@@ -221,12 +222,6 @@ class DiskTable:
         there = list(filter(itemgetter(1), found.items()))
         return [item for item in there if not _is_expired(item[1], self.now)] if self.now else there
 
-    def find_keys(self, keys: Sequence[Key]) -> None:
-        """Look up with one statement which keys have a row, before each of them is written."""
-        stored = [key for key in keys if key not in self._unstored]
-        if stored and not self.now:  # otherwise a row may have expired
-            self._listed = set(self._rows.present(stored))
-
     def has(self, key: Key) -> bool:
         """See `Table.has`."""
         if not self._ends and (key in self._listed or key in self._clean[_bucket(key)]):
@@ -369,6 +364,25 @@ class DiskTable:
                 self._ends = min(self._ends or entry.expires, entry.expires)
         return change != 0 or left
 
+    @property
+    def needs_deleted_rows(self) -> bool:
+        """Whether a snapshot has to save the rows that are deleted."""
+        return bool(self._moments)
+
+    def delete_page(self, keys: Sequence[Key]) -> bool:
+        """Do `write` for the deletions of unreserved keys, unless it `needs_deleted_rows`."""
+        unstored, clean, former = self._unstored, self._clean, self._former
+        deleted = self._rows.count_of([key for key in keys if key not in unstored])
+        deleted += sum(map(bool, map(unstored.get, keys)))
+        self._number -= deleted
+        for key in keys:
+            if gone := clean[_bucket(key)].pop(key, None) or former.pop(key, None):
+                self._shrink(gone)
+        self._passing, self._listed = {}, set()
+        unstored.update(dict.fromkeys(keys))
+        self._tickets.update(dict.fromkeys(keys, 0))
+        return deleted > 0
+
     def _has_expired_entry(self, key: Key) -> bool:
         """Return whether a key that is not visible still has an expired entry."""
         if not self.now:  # `_ends` would not do: it is reset before the last entries are deleted
@@ -380,6 +394,10 @@ class DiskTable:
     def unflushed_keys(self) -> list[Key]:
         """Return the keys whose latest write is not yet on disk."""
         return list(self._unstored)
+
+    def unflushed_deletions(self) -> set[Key]:
+        """Return those `unflushed_keys` that have been deleted."""
+        return {key for key, entry in self._unstored.items() if entry is None}
 
     def queued(self, key: Key, ticket: int) -> None:
         """Record that the commit with `ticket` will write `key`."""
@@ -522,13 +540,11 @@ def _overlay_page(
     backwards: bool,
 ) -> Items:
     """Return `page` overlaid with the entries of `others` between `after` and `end`."""
-    keys = [key for key in others if _between(key, after, end, backwards)]
-    if not keys:
-        return page
-    found = [item for item in page if item[0] not in others]
-    found += [(key, others[key]) for key in keys if others[key] is not None]
-    found.sort(key=itemgetter(0), reverse=backwards)
-    return found
+    items = [item for item in page if item[0] not in others]
+    written = compress(others, others.values())  # which passes a large deletion quickly
+    items += [(key, others[key]) for key in written if _between(key, after, end, backwards)]
+    items.sort(key=itemgetter(0), reverse=backwards)
+    return items
 
 
 def _between(key: Key, after: Key | None, end: Key, backwards: bool) -> bool:

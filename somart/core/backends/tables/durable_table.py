@@ -4,7 +4,7 @@ large.
 Slots with eviction are bounded and examine all their entries, so they always stay in memory.
 """
 
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence, Set
 from contextlib import suppress
 from itertools import batched, islice
 
@@ -261,15 +261,21 @@ class StoredTable(Table):
         self._write(self._disk, key, None)
         return None
 
-    def _drop_page(self, keys: Sequence[Key]) -> Iterator[TableEntry | None]:
-        """On disk, the deleted rows or their keys are read in batches."""
+    def _drop_page(self, keys: Sequence[Key]) -> Iterable[TableEntry | None]:
+        """On disk, the deleted rows are only counted, or else read in batches."""
         if (disk := self._disk) is None:
-            yield from super()._drop_page(keys)
-            return
-        for batch in batched(keys, limits.KEYS_AT_ONCE, strict=False):
-            with suppress(SomaError):  # see `_previous_entry`
-                (disk.entries if self._needs_old_rows else disk.find_keys)(batch)
-            yield from map(self.drop, batch)
+            return super()._drop_page(keys)
+        is_watched = self.watchers or self.observer is not None or disk.needs_deleted_rows
+        if is_watched or any(map(is_reserved_key, keys)):
+            for batch in batched(keys, limits.KEYS_AT_ONCE, strict=False):
+                with suppress(SomaError):  # see `_previous_entry`
+                    disk.entries(batch)
+                for key in batch:
+                    self.drop(key)
+        else:
+            self.version += len(keys)
+            self.shape += disk.delete_page(keys)
+        return [None] * len(keys)
 
     @property
     def _needs_old_rows(self) -> bool:
@@ -324,6 +330,10 @@ class StoredTable(Table):
     def unflushed_keys(self) -> Iterable[Key]:
         """See `Table.unflushed_keys`."""
         return () if self._disk is None else self._disk.unflushed_keys()
+
+    def unflushed_deletions(self) -> Set[Key]:
+        """See `Table.unflushed_deletions`."""
+        return frozenset() if self._disk is None else self._disk.unflushed_deletions()
 
     def queued(self, key: Key, ticket: int) -> None:
         """See `DiskTable.queued`."""

@@ -104,6 +104,8 @@ class IndexedTable(Protocol):
 
     def unflushed_keys(self) -> Iterable[Key]: ...
 
+    def unflushed_deletions(self) -> Set[Key]: ...
+
 
 class IndexHost[Hosted: IndexedTable](Protocol):
     """The engine that owns a table."""
@@ -388,6 +390,8 @@ class TableIndex[Indexed: IndexedTable]:
             raise IndexIncomplete(self.build_some, lambda: self.complete)
         if self._recent is None:
             self._recent = ChangedEntries(self._unstored_keys())
+        if len(self._recent.stale) > limits.ROWS_PER_PAGE:
+            self._recent.skip_deleted(self.table.unflushed_deletions())
         self._recent.update(self.entries_of)
         return DiskEntries(stored, self._recent)
 

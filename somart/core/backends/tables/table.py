@@ -11,7 +11,7 @@ import gc
 import random
 import sys
 from bisect import bisect_left, bisect_right, insort
-from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence, Set
 from heapq import heapify, heappop, heappush
 from itertools import batched, compress, islice, repeat
 from operator import attrgetter
@@ -425,6 +425,10 @@ class Table:
     def unflushed_keys(self) -> Iterable[Key]:
         """Return the keys whose latest write is not yet on disk, unless it is `resident`."""
         return ()
+
+    def unflushed_deletions(self) -> Set[Key]:
+        """Return those `unflushed_keys` that have been deleted."""
+        return frozenset()
 
     def invalidate_key_order(self) -> None:
         """Drop the sorted key list before a bulk insert, since re-sorting once is cheaper."""
