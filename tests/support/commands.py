@@ -13,6 +13,7 @@ import pytest
 
 from somac.cli import run_command
 from tests.support import forked
+from tests.support.waiting import WAIT_SECONDS
 
 SOMA = (sys.executable, "-m", "somac")
 
@@ -39,7 +40,7 @@ def python_module(name, python=sys.executable):
     return [python, "-m", name]
 
 
-def run_python(*arguments, cwd=None, env=None, stdin="", timeout=120):
+def run_python(*arguments, cwd=None, env=None, stdin="", timeout=WAIT_SECONDS):
     """Run `python ARGUMENTS…` in a new process."""
     command = [sys.executable, *map(str, arguments)]
     done = forked.run(

@@ -5,8 +5,9 @@ import time
 
 import trio
 
-WAIT_SECONDS = 60
-"""Generous, because a busy machine is slow and only a failing test waits this long."""
+WAIT_SECONDS = 240
+"""Only a failing test waits this long. It must suffice to compile the largest example on a machine
+whose cores each run several tests."""
 
 
 def wait_until(condition, what="the condition holds", seconds=WAIT_SECONDS, pause=None):

@@ -11,9 +11,7 @@ import pytest
 
 from tests.support.commands import SOMA
 from tests.support.nodes import Server
-from tests.support.waiting import wait_until
-
-WAIT_SECONDS = 60
+from tests.support.waiting import WAIT_SECONDS, wait_until
 
 UP = """
 cell Up {

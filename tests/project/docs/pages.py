@@ -21,10 +21,10 @@ from tests.support import forked
 from tests.support.commands import SOMA
 from tests.support.paths import ROOT, TESTS
 from tests.support.ports import free_port
+from tests.support.waiting import WAIT_SECONDS
 
 FENCE = re.compile(r"^```(\w*)([^\n]*)\n(.*?)^```$", re.MULTILINE | re.DOTALL)
 MANIFEST = '[package]\nname = "shop"\n'
-COMMAND_SECONDS = 60
 SHOWN_PORTS = (8080, 8090, 8100, 8110, 8120)
 SERVER_PORT = re.compile(r"(?:-p |--port |--bind localhost:)(\d+)")
 PLAIN_SOMA = re.compile(r"soma [\w ./:=-]+")
@@ -108,7 +108,7 @@ class Shell:
         if (killed := KILL.fullmatch(command)) is not None:
             server = self.servers.pop(int(killed[2]))
             server.send_signal(signal.SIGKILL if killed[1] else signal.SIGTERM)
-            server.wait(timeout=COMMAND_SECONDS)
+            server.wait(timeout=WAIT_SECONDS)
             return ""
         if terminal:
             return on_terminal(command, self.folder / self.place, self.environment)
@@ -118,7 +118,7 @@ class Shell:
             env=self.environment,
             stdout=subprocess.PIPE,
             stderr=subprocess.STDOUT,
-            timeout=COMMAND_SECONDS,
+            timeout=WAIT_SECONDS,
         )
         return done.stdout.decode()
 
@@ -136,7 +136,7 @@ class Shell:
             )
         self.servers[job] = server
         port = int(SERVER_PORT.findall(command)[0])
-        deadline = time.monotonic() + COMMAND_SECONDS
+        deadline = time.monotonic() + WAIT_SECONDS
         while time.monotonic() < deadline and server.poll() is None:
             try:
                 socket.create_connection(("127.0.0.1", port), timeout=0.2).close()
@@ -148,7 +148,7 @@ class Shell:
     def stop(self) -> None:
         for server in self.servers.values():
             server.terminate()
-            server.wait(timeout=COMMAND_SECONDS)
+            server.wait(timeout=WAIT_SECONDS)
 
 
 PROGRESS = re.compile(r"\r[^\n]*?\x1b\[K")
@@ -171,7 +171,7 @@ def on_terminal(command: str, folder: Path, environment: dict[str, str]) -> str:
         with suppress(OSError):  # on Linux, reading a closed terminal raises an error
             while piece := os.read(master, 65_536):
                 shown += piece
-        process.wait(COMMAND_SECONDS)
+        process.wait(WAIT_SECONDS)
     os.close(master)
     return PROGRESS.sub("", shown.decode().replace("\r\n", "\n"))
 

@@ -16,8 +16,9 @@ from pathlib import Path
 
 import pytest
 
-from tests.project.docs.pages import COMMAND_SECONDS, LINK, MANIFEST, SHELLS, fences, type_pages
+from tests.project.docs.pages import LINK, MANIFEST, SHELLS, fences, type_pages
 from tests.support.paths import ROOT, TESTS
+from tests.support.waiting import WAIT_SECONDS
 
 PAGES = [
     *sorted(ROOT.glob("*.md")),
@@ -48,7 +49,7 @@ def test_readers_start_a_chapter_as_these_tests_do(tmp_path: Path) -> None:
     script = f"sleep 90 &\n{setup}\njobs -r; printenv SOMA_DATABASE_URL; cat *"
     environment = os.environ | {"TMPDIR": str(tmp_path), "SOMA_DATABASE_URL": "postgresql:///shop"}
     printed = subprocess.check_output(
-        ["bash", "-c", script], cwd=tmp_path, env=environment, text=True, timeout=COMMAND_SECONDS
+        ["bash", "-c", script], cwd=tmp_path, env=environment, text=True, timeout=WAIT_SECONDS
     )
     assert printed == MANIFEST
 
