@@ -156,8 +156,9 @@ async def rerun_jobs(app: App, are_dead: bool, mark: str, handler: str, by: str)
         watch(app, ref, changed)
         return replace(changed, watched=True)
 
+    list_keys = _dead_letters if are_dead else _retrying
     for owner, table in app.outboxes.items():
-        for key in await (_dead_letters if are_dead else _retrying)(app, table):
+        for key in await list_keys(app, table):
             if mark in ("", job_id_of(key)):
                 ref = JobRef(table, key)
                 update = partial(_update, app, owner, ref, partial(rerun, ref), AGAIN, by, are_dead)

@@ -136,7 +136,7 @@ class Cursor:
 
     def _merged(self, most: int | None) -> list[Row]:
         found: dict[Key, Any] = {}
-        rows = chain(*[one.rows for one in self._streams])
+        rows = chain(*[stream.rows for stream in self._streams])
         for _, key, entry in sorted(rows, key=_POSITION, reverse=self._is_mirrored):
             if len(found) == most:
                 break
