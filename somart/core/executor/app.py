@@ -138,6 +138,14 @@ class App:
     """Is set if a machine has `rows(slot)`."""
     _may_slice = False
     """Whether time slicing is enabled, even if no handler has needed the `slicer` yet."""
+    http_port: int | None = None
+    """The port on which a node serves this app."""
+    doubles: Any = None
+    """The `Doubles` of an app under test."""
+    bulk_import: Any = None
+    """The `BulkImport`, once `soma import` has needed it."""
+    links: Any = None
+    """The `Links` to other programs, once there are any."""
 
     def __init__(self, spec: ProgramSpec, engine: AnyStore | None = None) -> None:
         self.spec = spec
@@ -155,14 +163,6 @@ class App:
         self.rate_counters = declare_rate_counters(spec, self.engine)
         self.resets_rate_limits = resets_rate_limits(spec)
         self.calls = ReentrantCalls()
-        self.http_port: int | None = None
-        """The port on which a node serves this app."""
-        self.doubles: Any = None
-        """The `Doubles` of an app under test."""
-        self.bulk_import: Any = None
-        """The `BulkImport`, once `soma import` has needed it."""
-        self.links: Any = None
-        """The `Links` to other programs, once there are any."""
         self.loop = TransactionLoop(self, self.engine, self.call_metrics, self.calls)
         self.slicer: TimeSlicer | None = None
         self.each_progress: tuple[int, int] | None = None  # stored and all items of an `each`
