@@ -26,7 +26,7 @@ from ...model.slot_properties import PLAIN
 from ...storage.rows import Key, TableEntry
 from ...storage.value_codec import decode, decode_batch, decode_tagged, encode_stored, tagged
 from ..tables.durable_table import StoredTable
-from ..tables.sqlite_connection import connect, rewrite_file
+from ..tables.sqlite_connection import connect, delete_keys, rewrite_file
 from ..tables.table import StoredRows, Table
 from . import staging_tables
 from .disk_health import REMEDY, StorageHealth, damaged_error, storage_error
@@ -649,7 +649,7 @@ class Database:
         deletes: dict[str, list[Any]] = {}
         for (name, key), row in changes.items():
             if row is None:
-                deletes.setdefault(name, []).append((key,))
+                deletes.setdefault(name, []).append(key)
             elif name in puts:
                 puts[name].append(row)
             else:
@@ -670,9 +670,9 @@ class Database:
                 )
             if indexes is not None:
                 indexes.update(changes, sql)
-            for name, rows in in_parts(deletes):
-                cursor.executemany(f'DELETE FROM "{sql[name]}" WHERE key = ?', rows)
-                sums.delete(sql[name], rows)
+            for name, keys in in_parts(deletes):
+                delete_keys(cursor, sql[name], keys)
+                sums.delete(sql[name], keys)
             for name, rows in in_parts(puts):
                 cursor.executemany(_upsert_sql(sql[name]), rows)
                 sums.put(sql[name], rows)

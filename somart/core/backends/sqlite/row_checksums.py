@@ -18,6 +18,8 @@ from zlib import crc32
 from msgspec.msgpack import Encoder
 lazy import apsw
 
+lazy from ..tables.sqlite_connection import delete_keys
+
 Rows = Sequence[Sequence[Any]]
 """Stored rows that begin with key, value, type, written and expires."""
 
@@ -162,7 +164,7 @@ class RowChecksums:
             sums = [(row[0], checksum(*row[:5]), row[4]) for row in rows]
             self._cursor.executemany(_upsert_sql(name), sums)
 
-    def delete(self, name: str, keys: Rows) -> None:
+    def delete(self, name: str, keys: Sequence[Any]) -> None:
         """Delete the checksums of rows that are deleted from an SQL table, if it is protected."""
         if name in self.complete:
-            self._cursor.executemany(f'DELETE FROM "{companion(name)}" WHERE key = ?', keys)
+            delete_keys(self._cursor, companion(name), keys)

@@ -78,7 +78,7 @@ def purge_replaced_rows(
     with connection:
         if (last := _purge_batch_end(connection, table)) is not None:
             delete = f'DELETE FROM "{table}" WHERE rowid <= ? RETURNING key'
-            checksums.delete(table, connection.execute(delete, (last,)).fetchall())
+            checksums.delete(table, [key for (key,) in connection.execute(delete, (last,))])
         empty = not connection.execute(f'SELECT 1 FROM "{table}" LIMIT 1').fetchall()
         if empty:
             checksums.drop(table)

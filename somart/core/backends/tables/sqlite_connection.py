@@ -3,6 +3,9 @@
 This module is imported with the first connection, since a program that stores nothing needs no SQL.
 """
 
+from collections.abc import Sequence
+from typing import Any
+
 import apsw
 
 from ...base import limits
@@ -24,3 +27,13 @@ def rewrite_file(connection: apsw.Connection) -> None:
     """Leave only live rows in a file, and empty its WAL. Raises apsw.Error."""
     connection.execute("VACUUM")
     connection.execute("PRAGMA wal_checkpoint(TRUNCATE)").fetchall()
+
+
+def delete_keys(cursor: apsw.Cursor, table: str, keys: Sequence[Any]) -> None:
+    """Delete the rows with some keys from an SQL table. Raises apsw.Error."""
+    # Each statement gives up the GIL, for which a thread may then wait milliseconds.
+    if len(keys) == limits.WRITE_STEP_ROWS:
+        marks = ", ".join("?" * len(keys))
+        cursor.execute(f'DELETE FROM "{table}" WHERE key IN ({marks})', keys)
+    else:
+        cursor.executemany(f'DELETE FROM "{table}" WHERE key = ?', zip(keys))
