@@ -215,6 +215,8 @@ class ConsensusService:
         self._stored_term = raft.term
         self.stores_until = 0
         """The time until which this node is expected to be busy with a large write."""
+        self.patient_until = 0
+        """The time until which no request times out, because it may queue behind a huge command."""
         self._last_stored = raft.log.last if stored is None else stored
         self._dirty = False  # whether entries were applied since the rows were last stored
         self._flush_at = 0
@@ -348,18 +350,20 @@ class ConsensusService:
         self._sweep_at = now + self.config.sweep_ms
         if now < self.stores_until:  # a large write delays everyone, so extend the deadlines
             now -= (self.config.max_timeout_factor - 1) * self.config.timeout_ms
+        is_patient = self.now < self.patient_until
         for number, pending in list(self.pending.items()):
-            if now >= pending.deadline:
+            if now >= pending.deadline and not is_patient:
                 del self.pending[number]
                 pending.done(_timeout_failure(pending))
             elif now >= pending.resend_at:
                 self._forward_to_leader(pending)
         unsent = self._unsent_reads
-        if unsent is not None and now >= unsent.deadline:  # never polled: the disk is stalled
+        # If it was never polled, the disk is stalled.
+        if unsent is not None and now >= unsent.deadline and not is_patient:
             self._unsent_reads = None
             self._complete_reads(unsent, ConsensusFailure("no quorum", definite=True))
         for number, reads in list(self._reads.items()):
-            if now >= reads.deadline:
+            if now >= reads.deadline and not is_patient:
                 del self._reads[number]
                 self._complete_reads(reads, ConsensusFailure("no quorum", definite=True))
             elif now >= reads.resend_at and not reads.index:

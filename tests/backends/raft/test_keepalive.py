@@ -7,6 +7,8 @@ from typing import Any
 import pytest
 
 from somart.cluster.raft.core import RaftConfig
+from somart.cluster.raft.errors import ConsensusFailure
+from somart.cluster.raft.log_storage import allowed_ms
 from somart.cluster.raft.proposal import Proposal, TransactionId
 from somart.cluster.raft.replicated_state import CommandOutcome
 from somart.cluster.raft.service import ProposalTooLarge, ServiceConfig
@@ -46,6 +48,21 @@ def test_a_slow_proposal_is_appended_once(where: str) -> None:
     world.run(5_000)
     large = [entry for entry in world.committed.values() if len(entry.data) > 40_000]
     assert len(large) == 1
+
+
+def test_requests_outwait_a_huge_write_and_no_longer() -> None:
+    world = World(("a", "b", "c"), 1, CONFIG)
+    world.until(lambda: world.leader() is not None)
+    leader = world.leader()
+    world.isolate(leader.name)
+    deletions = dict.fromkeys(("t", str(key)) for key in range(300_000))
+    leader.service.patient_until = world.now + allowed_ms(deletions)
+    answers = propose(world, leader.name, 5)
+    leader.service.read(answers.append, world.now)
+    world.run(25_000)
+    assert answers == []
+    world.run(10_000)
+    assert [type(answer) for answer in answers] == [ConsensusFailure, ConsensusFailure]
 
 
 def test_an_oversized_entry_is_not_proposed() -> None:
