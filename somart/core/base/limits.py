@@ -515,6 +515,9 @@ LOOKUP_THREADS = 300
 A lookup keeps its thread after a timeout, so hundreds of dead hosts delay others of their kind.
 """
 
+SPARE_THREAD_SECONDS = 8
+"""How often a node uses its spare worker thread. trio ends one that has been idle for 10 s."""
+
 LOGIN_THREADS = 40
 """Concurrent requests to identity providers for logins, which anyone can start."""
 

@@ -5,6 +5,7 @@ trio's default threads are left to the node's own disk: commits, files and impor
 
 import math
 from collections.abc import Callable
+from contextlib import suppress
 from enum import Enum, auto
 
 import trio
@@ -51,3 +52,12 @@ async def in_thread[T](
     return await trio.to_thread.run_sync(
         function, *args, abandon_on_cancel=abandon_on_cancel, limiter=limiters[kind]
     )
+
+
+async def keep_spare_thread() -> None:
+    """Keep one of trio's threads from ending, so that a quiet node starts none for a request."""
+    while True:
+        # trio reuses the thread that was idle last, so the others still end.
+        with suppress(RuntimeError):  # the system grants no thread now
+            trio.lowlevel.start_thread_soon(lambda: None, lambda _: None)
+        await trio.sleep(limits.SPARE_THREAD_SECONDS)

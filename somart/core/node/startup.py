@@ -10,6 +10,7 @@ import trio
 
 from ..base.build_certificate import mismatch
 from ..base.log_escaping import escape_controls
+from ..base.worker_threads import keep_spare_thread
 from ..errors import SomaError
 from ..executor.app import App
 from ..jobs.maintenance import sweep
@@ -125,7 +126,7 @@ class BackgroundWork:
         with self._scope:
             async with trio.open_nursery() as tasks:
                 task_status.started(tasks)
-                await trio.sleep_forever()
+                await keep_spare_thread()
 
     async def _start_program(self, tasks: trio.Nursery) -> None:
         """Run the start hook, and then validate the constraints, which may need its writes."""

@@ -3,15 +3,21 @@
 import re
 import socket
 import threading
+from itertools import pairwise
 
 import pytest
 import trio
 import trio.testing
+from trio._core import _thread_cache
 
+from somart.core.backends.sqlite.disk_writer import LocalDisk
 from somart.core.base import limits
 from somart.core.base.name_lookups import untrusted_addresses, use_lookup_threads
 from somart.core.base.worker_threads import Work, in_thread
+from somart.core.node.lifespan import app_lifespan, storage_of
 from tests.support.paths import ROOT
+from tests.support.programs import compile_text
+from tests.support.waiting import wait_until
 
 OWN_DISK_OR_PROCESS = {
     "asgi/application.py",
@@ -100,3 +106,38 @@ def test_only_the_nodes_own_work_uses_the_default_threads():
     sources = (ROOT / "somart").rglob("*.py")
     users = [path for path in sources if re.search(r"to_thread\b", path.read_text("utf-8"))]
     assert {path.relative_to(ROOT / "somart").as_posix() for path in users} == OWN_DISK_OR_PROCESS
+
+
+class RecordingCache(_thread_cache.ThreadCache):
+    """trio's threads. Notes the virtual time of each use, and whether it had to start a thread."""
+
+    def __init__(self):
+        super().__init__()
+        self.times, self.starts = [], []
+
+    def start_thread_soon(self, *args):
+        self.times.append(trio.current_time())
+        self.starts.append(not self._idle_workers)
+        super().start_thread_soon(*args)
+
+
+def test_a_quiet_node_starts_no_thread_for_a_write_to_a_slow_disk(tmp_path, monkeypatch):
+    cache, idle_seconds = RecordingCache(), _thread_cache.IDLE_TIMEOUT
+    monkeypatch.setattr(_thread_cache, "THREAD_CACHE", cache)
+    monkeypatch.setattr(_thread_cache, "IDLE_TIMEOUT", 60)  # no thread ends on a busy machine
+    monkeypatch.setattr(LocalDisk, "_is_fast", lambda *_, **__: False)
+    spec = compile_text("cell A { memory { a: Map<Int, Int> } on put() { a.set(1, 1) } }")
+    clock = trio.testing.MockClock()
+
+    async def main():
+        async with app_lifespan(spec, storage_of(spec, tmp_path), timers=True) as app:
+            for _ in range(2 * idle_seconds):
+                clock.jump(1)
+                await trio.testing.wait_all_tasks_blocked()
+                wait_until(lambda: cache._idle_workers, "a thread is idle")
+            cache.starts.clear()
+            await app.invoke("A", "put", [])
+            assert cache.starts == [False]
+
+    trio.run(main, clock=clock)
+    assert max(later - earlier for earlier, later in pairwise(cache.times)) < idle_seconds
