@@ -31,6 +31,7 @@ class Periods(NamedTuple):
 
     `partners` is the read of the second row. `pair_tests` has the truth that each test of both
     rows has in a violation, by the id of its node. If it `has_filter`, other tests exempt rows.
+    `row_tests` are those of them that leave a field of the first row several values.
     """
 
     partners: Read
@@ -42,6 +43,7 @@ class Periods(NamedTuple):
     is_open_ended: bool
     pair_tests: dict[int, bool]
     has_filter: bool
+    row_tests: tuple[n.Node, ...]
 
 
 class _Operand(NamedTuple):
@@ -163,7 +165,8 @@ class _Violation:
         # Both rows must have such a value, so the index can keep the exempt rows apart.
         fixed = (self._fixed_field(*test) for test in row_tests)
         members = tuple(dict.fromkeys([*group, *filter(None, fixed)]))
-        return Periods(partners, members, identities[0], *bounds[0][1], truths, has_filter)
+        others = tuple(node for node, _ in row_tests if self._divides_group(node, members))
+        return Periods(partners, members, identities[0], *bounds[0][1], truths, has_filter, others)
 
     # --- tests of both rows -----------------------------------------------------------------------
 
@@ -259,6 +262,11 @@ class _Violation:
             case n.Field(_, field) if self._fields[field].name == "Bool":
                 return "" if self._fields[field].optional else field
         return ""
+
+    def _divides_group(self, node: n.Node, group: tuple[str | int, ...]) -> bool:
+        """Return whether a test reads a field of the first row in which a group may differ."""
+        fields = (self._operand(part) for part in walk(node) if isinstance(part, n.Field))
+        return any(field and field.row == 0 and field.member not in group for field in fields)
 
     def _is_simple(self, node: n.Node) -> bool:
         """Return whether a test only compares fields with constants, so that it cannot fail."""

@@ -4,11 +4,14 @@ from somart.core.model.query import Columns
 
 from ..analyses.rule_periods import Periods
 from ..frontend import nodes as n
+from ..frontend.ast_walk import walk
 from ..frontend.expansion.builtin_types import formatted_types, tuple_key
+from ..resolve.code.bodies import Body
 from ..resolve.code.name_resolution import FoundSlot
 from ..resolve.data_flow.rule_reads import Origin, Read
 from .code import Code, Source
-from .columns import ColumnFinder, Path
+from .columns import ColumnFinder, Path, Term
+from .expressions import value_path
 
 
 def referring_columns(code: Code, read: Read) -> tuple[FoundSlot, Columns] | None:
@@ -26,7 +29,7 @@ def referring_columns(code: Code, read: Read) -> tuple[FoundSlot, Columns] | Non
     return slot, (*columns, *further_columns(code, read).values())
 
 
-def period_columns(code: Code, periods: Periods) -> tuple[FoundSlot, list[Columns]]:
+def period_columns(code: Code, body: Body, periods: Periods) -> tuple[FoundSlot, list[Columns]]:
     """Return the slot of a rule against overlaps, and the columns that order its groups.
 
     The second order is that of the identities, unless those are the keys.
@@ -41,8 +44,15 @@ def period_columns(code: Code, periods: Periods) -> tuple[FoundSlot, list[Column
         assert path is not None
         return finder.column(path)
 
+    # A test has one result for all rows that the rule applies to, which keeps the others apart.
+    group, rows = list(map(column, periods.group)), ColumnFinder(code, Source(slot, "values"))
+    for test in periods.row_tests:
+        row = next(node.target for node in walk(test) if isinstance(node, n.Field))
+        term = rows.row and Term(body, test, {code.variable(body, row): rows.row})
+        if path := value_path(rows, term):
+            group.append(rows.column(path))
     orders = (member for member in (periods.start, periods.identity) if member is not None)
-    return slot, [(*map(column, periods.group), column(member)) for member in orders]
+    return slot, [(*group, column(member)) for member in orders]
 
 
 def further_columns(code: Code, read: Read) -> dict[str, str]:

@@ -34,7 +34,7 @@ from ...frontend.source import Span
 from ...frontend.syntax.printer import expr_text
 from ...plan.isolated_cells import plans_for
 from ...plan.pipelines import Instance, pipelines_of
-from ...plan.references import further_columns
+from ...plan.references import further_columns, period_columns
 from ...resolve.data_flow.rule_aggregates import (
     Balances,
     RequiredTest,
@@ -152,15 +152,17 @@ class RuleLowering:
 
     def _periods(self, routine: Routine, part: RuleReads) -> PeriodSpec | None:
         periods = periods_of(self._program, routine.source, part)
-        indexes = periods and plans_for(self._program, self._cell).periods.get(periods.partners)
+        plans = plans_for(self._program, self._cell)
+        indexes = periods and plans.periods.get(periods.partners)
         if not (periods and indexes):
             return None
         exempts = ""
         if periods.has_filter:
             exempts = self._method(routine, part, periods.partners, assumed=periods.pair_tests)
+        _, (by_start, *_) = period_columns(plans.code, routine.source, periods)
         return PeriodSpec(
             str(indexes[0]),
-            len(periods.group),
+            len(by_start) - 1,
             periods.end,
             periods.includes_end,
             periods.is_open_ended,

@@ -17,8 +17,9 @@ from ..storage.index_expressions import INAPPLICABLE
 from ..storage.index_keys import encode_value
 from ..storage.index_questions import RowsOf
 from ..storage.index_ranges import IndexRange, IndexUnusable
-from ..storage.indexes import index_of, key_of
+from ..storage.indexes import IndexColumn, index_of, key_of
 from ..storage.rows import Key, TableEntry
+from ..txn.slots.slot_index import with_revisions
 from ..txn.transaction import CURRENT, fetched
 from ..values import Value
 from .constraint import Source
@@ -49,11 +50,11 @@ class Periods:
         assert source.slot is not None
         self._source, self._spec, self._applies = source, spec, applies
         self._by_start = source.slot.declare(parse_index(spec.by_start))
-        self._columns = index_of(spec.by_start).columns[: spec.grouped + 1]
+        self._columns = _columns(spec.by_start)[: spec.grouped + 1]
         self._by_identity = None
         if spec.by_identity:
             self._by_identity = source.slot.declare(parse_index(spec.by_identity))
-            self._columns += index_of(spec.by_identity).columns[spec.grouped : spec.grouped + 1]
+            self._columns += _columns(spec.by_identity)[spec.grouped : spec.grouped + 1]
 
     async def has_overlap(self, key: Key, entry: TableEntry) -> bool:
         """Return whether a row overlaps a neighbour. Raises IndexUnusable if it cannot tell."""
@@ -143,3 +144,7 @@ class Periods:
         if len(encode_value(start)[0]) > self._columns[0].room:
             raise IndexUnusable
         return _Period(key, entry, group, values[-1] if spec.by_identity else key, start, end)
+
+
+def _columns(index: str) -> list[IndexColumn]:
+    return index_of(str(with_revisions(parse_index(index)))).columns

@@ -163,13 +163,17 @@ def test_a_batch_reads_a_few_rows_for_each_of_its_own(form, monkeypatch):
     ("declared", "booked", "done"),
     [("String", '"booked"', '"done"'), ("Status", "Booked", "Done"), ("Bool?", "true", "()")],
 )
-def test_a_write_reads_no_rows_that_an_equality_exempts(declared, booked, done, monkeypatch):
+@pytest.mark.parametrize(
+    "test", ["X == {booked}", "X != {done}", "(X == {booked} || X != {done})", "!(X == {done})"]
+)
+def test_a_write_reads_no_exempt_rows(test, declared, booked, done, monkeypatch):
+    test = test.format(booked=booked, done=done)
+    applies = " && ".join(test.replace("X", f"{row}.status") for row in "ab")
     source = f"""cell type Status {{ variants {{ Booked  Done }} }}
     cell type Stay {{ start: Int, end: Int, status: {declared} }}
     cell Shop {{
         memory {{ stays: Map<Int, Stay> }}
-        rule "apart" [enforced] {KEYED} i != j && a.status == {booked} && b.status == {booked}
-            {APART}
+        rule "apart" [enforced] {KEYED} i != j && {applies} {APART}
         on past() {{
             for n in range(1, 300) {{ stays.set(n, {{ start: n, end: n + 9, status: {done} }}) }}
         }}

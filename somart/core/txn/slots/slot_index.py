@@ -34,7 +34,7 @@ class SlotIndex:
         self.spec, self._table = spec, table
         if translation is not None:
             spec = IndexSpec(*(tuple(map(translation.column, part)) for part in spec))
-        spec = IndexSpec(*(tuple(map(_with_revision, part)) for part in spec))
+        spec = with_revisions(spec)
         first, *rest = spec.columns
         self._machine = machine if first.has(STATE) and _can_join(table, machine) else None
         self._omits_state = first.has(STATE) and self._machine is None
@@ -93,6 +93,11 @@ class SlotIndex:
         state, renamed = equal[0], machine.decl.stored_states
         stored = renamed.get(state, "" if state in renamed.values() else state)
         return select(index, [stored, *equal[1:]], bounds, checked, machine.table)
+
+
+def with_revisions(spec: IndexSpec) -> IndexSpec:
+    """Return an index whose expressions name the revision of the builtins that they call."""
+    return IndexSpec(*(tuple(map(_with_revision, part)) for part in spec))
 
 
 def _with_revision(column: Column) -> Column:
