@@ -9,19 +9,25 @@ import sys
 import time
 
 from tests.support.postgres import PROGRAMS
+from tests.system.model.features import RULE_FEATURES
 from tests.system.model.model_backends import BACKENDS, SLOW_BACKENDS
 from tests.system.model.model_trial import BURSTS, Trial
 from tests.system.model.reverted_fixes import BUGS
 
 MAX_MISMATCHES = 10
 """For each backend."""
+KINDS = {kind.__name__: kind for kind in RULE_FEATURES}
 
 
 def compare(backend, seeds: range, options: argparse.Namespace) -> bool:
     """Run programs on one backend, and return whether the model explains all of them."""
+    kinds = [KINDS[name] for name in options.feature]
+    if not all(map(backend.supports, kinds)):
+        print(f"{backend.name}: does not support these features")
+        return True
     began, programs, calls, mismatches = time.process_time(), 0, 0, 0
     for seed in seeds:
-        trial = Trial(backend, seed, options.bursts, options.crowd)
+        trial = Trial(backend, seed, options.bursts, options.crowd, kinds)
         mismatch = trial.mismatch()
         programs, calls = programs + 1, calls + len(trial.history.calls)
         if mismatch:
@@ -53,6 +59,9 @@ def main() -> int:
     parser.add_argument("first", type=int, nargs="?", default=0, help="the first seed")
     parser.add_argument("--bursts", type=int, default=BURSTS, help="the length of each run")
     parser.add_argument("--crowd", type=int, default=1, help="multiplies the number of clients")
+    parser.add_argument(
+        "--feature", action="append", default=[], choices=KINDS, help="use it instead of drawn ones"
+    )
     parser.add_argument("--brief", action="store_true", help="only list the mismatches")
     options = parser.parse_args()
     seeds = range(options.first, options.first + options.seeds)

@@ -26,6 +26,8 @@ from tests.system.model.history_recorder import (
 from tests.system.model.postgres_cluster import PostgresCluster, record_on_postgres
 
 STATUSES = {200: OK, 422: ABORTED, 409: CONFLICTED, 503: UNAVAILABLE, 504: INDEFINITE}
+REJECTIONS = ("violates the rule", "removes one in use", "conflicts with the current data")
+"""What clients are told of a rule, a foreign key and `retain`."""
 
 
 class ForwardingCluster(PostgresCluster):
@@ -64,7 +66,7 @@ class ForwardingCluster(PostgresCluster):
     async def invoke(self, request, app):
         target = f"/{request.handler}/{request.number}/{request.k}/{request.v}"
         response = await respond(self._sites[app], Request("POST", target), True)
-        if response.status == 409 and b"violates the rule" in response.body:
+        if response.status == 409 and any(part in response.body.decode() for part in REJECTIONS):
             return violated(request)
         return STATUSES.get(response.status, ERROR), json.loads(response.body)
 

@@ -20,7 +20,7 @@ OK = "ok"
 ABORTED = "aborted"
 """The handler rolled itself back. The result is its record."""
 VIOLATED = "violated"
-"""A rule rejected the commit. The result is its record without any results."""
+"""A rule or `retain` rejected the transaction. The result is its record without any results."""
 UNAVAILABLE = "unavailable"
 CONFLICTED = "conflict"
 INDEFINITE = "indefinite"
@@ -28,6 +28,9 @@ INDEFINITE = "indefinite"
 ERROR = "error"
 """An error that no generated handler may raise."""
 PENDING = "pending"
+
+RETAINED = "retains its entries"
+"""A part of the error for the deletion of a row before its `retain` has passed."""
 
 DOWN = UNAVAILABLE, "the node is down"
 DIED = INDEFINITE, "the node died"
@@ -136,7 +139,7 @@ async def _invoke(request, app):
     except SomaError as error:
         if error.value is not None:
             return ABORTED, error.value
-        if error.broken_rule:
+        if error.broken_rule or RETAINED in str(error):
             return violated(request)
         if error.definite is None:
             return ERROR, str(error)

@@ -3,6 +3,7 @@
 import signal
 import traceback
 from bisect import bisect_left
+from collections import ChainMap
 from contextlib import contextmanager
 from dataclasses import replace
 from functools import lru_cache
@@ -35,17 +36,16 @@ SMALL_LIMITS = {
     "POSTGRES_SMALL_VALUE_BYTES": 0,
 }
 """Limits that are lowered so that short runs reach them."""
+MODELLED = ("E604", "E617", "E650")
+"""The model also covers a write after a `try`, a record that omits fields, and merged replicas."""
 
 
 @lru_cache(maxsize=32)
 def _compile(source):
     loaded = load_text(with_faces(source), "generated.cell")
     assert loaded.program is not None, f"{loaded.diagnostics}\n{source}"
-    # The model also says what a record that omits fields stores, and what replicas merge.
     diagnostics = check_program(loaded.program, Manifest())
-    errors = [
-        x for x in diagnostics if x.severity is Severity.ERROR and x.code not in ("E617", "E650")
-    ]
+    errors = [x for x in diagnostics if x.severity is Severity.ERROR and x.code not in MODELLED]
     assert not errors, f"{errors}\n{source}"
     return compile_program(loaded.program)
 
@@ -79,6 +79,7 @@ def _cpu_limit(seconds, report):
 class Trial:
     def __init__(self, backend, seed, bursts=BURSTS, crowd=1, kinds=()):
         self.backend, self.seed, self.bursts, self.crowd = backend, seed, bursts, crowd
+        self.kinds = kinds
         self.program = Program(seed, backend, kinds)
         self.scenario = generate_scenario(seed, self.program.handlers, backend, bursts, crowd)
         self.history = None
@@ -91,7 +92,8 @@ class Trial:
         backend, scenario = self.backend, scenario or self.scenario
         seconds = CPU_SECONDS_PER_BURST * self.bursts * self.crowd
         with pytest.MonkeyPatch.context() as patch:
-            for name, value in SMALL_LIMITS.items():
+            own_limits = (feature.limits for feature in self.program.features.values())
+            for name, value in ChainMap(*own_limits, SMALL_LIMITS).items():
                 patch.setattr(limits, name, value)
             self.history = History(scenario.faults)
             with _cpu_limit(seconds, self.history.crashes.append):
@@ -135,6 +137,7 @@ class Trial:
         events += [(fault.at, str(fault)) for fault in scenario.faults]
         command = f"python -m tests.soak.model_campaign {self.backend.name} 1 {self.seed}"
         command += f" --bursts {self.bursts} --crowd {self.crowd}"
+        command += "".join(f" --feature {kind.__name__}" for kind in self.kinds)
         return "\n".join(
             [
                 self.program.source(),

@@ -6,7 +6,6 @@ from pathlib import Path
 
 import pytest
 
-from somart.core.base import limits
 from somart.postgres.store.batches.range_deletions import DeletedRange
 from somart.standalone.restore import _RestoreWriter
 from tests.backends.postgres.shop_nodes import counted
@@ -60,7 +59,6 @@ def test_the_model_explains_the_history(backend, seed):
     ],
 )
 def test_the_model_explains_cascades_by_range(backend, nodes, seed, monkeypatch):
-    monkeypatch.setattr(limits, "POSTGRES_KEY_LOCKS", 2)
     statements = counted(monkeypatch, DeletedRange, "statement")
     trial = Trial(replace(BACKENDS[backend], nodes=nodes), seed, kinds=(Cascades,))
     if mismatch := trial.mismatch():

@@ -71,6 +71,8 @@ class Feature:
     """Whether results depend on the exact time, so that its transactions must not sleep."""
     handlers = ()
     """The public handlers with parameters `n`, `k` and `v` that `declarations` defines."""
+    limits = frozendict()
+    """The limits that are lowered, so that its few rows take the paths of many."""
     inspected_tables = ()
     """The tables whose values `check_end` receives, as (slot, suffix of the table's name)."""
 

@@ -12,6 +12,7 @@ class Cascades(Feature):
     """
 
     strong = True
+    limits = frozendict(POSTGRES_KEY_LOCKS=2)
 
     def __init__(self, name, rng, backend):
         super().__init__(name, rng, backend)

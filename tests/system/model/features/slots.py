@@ -101,15 +101,19 @@ class Slot(Feature):
         return [sorted(visible), [visible[key] for key in sorted(visible)]]
 
     def check_end(self, now, tables):
-        if not self.versioned:
-            return
-        records = [record for record in tables[self.name, "#changes"] if "value" in record]
-        for key in {key for key, _ in self.versions} | {record["key"] for record in records}:
-            # Versions are in the order of their nodes' clocks, and are trimmed in the background.
-            own = [record for record in records if record["key"] == key]
-            stored = Counter(record["value"] for record in own if "created" not in record)
-            replaced = Counter(value for row, value in self.versions if row == key)
-            expect(
-                stored <= replaced and (stored == replaced or len(own) >= VERSIONS),
-                f"versions: {self.name} retains {stored} of {replaced} for {key}",
-            )
+        if self.versioned:
+            check_versions(self.name, tables[self.name, "#changes"], self.versions)
+
+
+def check_versions(slot, changes, versions, part=lambda value: value):
+    """Compare the stored `changes` of a slot with the key and a `part` of each replaced value."""
+    records = [record for record in changes if "value" in record]
+    for key in {key for key, _ in versions} | {record["key"] for record in records}:
+        # Versions are in the order of their nodes' clocks, and are trimmed in the background.
+        own = [record for record in records if record["key"] == key]
+        stored = Counter(part(record["value"]) for record in own if "created" not in record)
+        replaced = Counter(value for row, value in versions if row == key)
+        expect(
+            stored <= replaced and (stored == replaced or len(own) >= VERSIONS),
+            f"versions: {slot} retains {stored} of {replaced} for {key}",
+        )
