@@ -11,6 +11,7 @@ type flags. From the markers a query knows whether the index would hide an error
 from collections.abc import Collection, Iterable
 from decimal import Decimal
 from hashlib import blake2b
+from operator import itemgetter
 from typing import Any
 
 from ..base import limits
@@ -221,7 +222,7 @@ class Index:
             if column.has_items:
                 parts = list(map(column.encode, _distinct(column.values(key, row, state))))
                 heads, tail = [tail + part for part in dict(parts)], b""
-                for _, flag in parts:
+                for flag in set(map(itemgetter(1), parts)):
                     flags |= flag
             else:
                 name = column.field
