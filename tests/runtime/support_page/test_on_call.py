@@ -234,7 +234,7 @@ def test_a_parent_is_restored_with_what_its_cascade_has_removed(page, desk):
     restored = "with 299 rows of Desk.notes, 1 row of Desk.pins and 2 rows of Desk.replies"
     expect(page.get_by_role("status")).to_contain_text(restored)
     assert desk.show("replies", "1001")["fields"] == before
-    assert desk.show("pins", "1000")["fields"][0]["text"] == "1000"
+    assert desk.show("pins", "1000")["fields"][0]["input"] == "1000"
     assert desk.keys_of("notes", deleted=True) == ["1002", "1300"]
 
     open_row(page, "notes", 1002)
@@ -315,7 +315,7 @@ def test_the_api_page_sends_only_what_was_entered(page, desk):
     press(form, "Send")
     expect(form.locator("output")).to_contain_text("content-type")
     fields = desk.show("accounts", "u7")["fields"]
-    assert [field["text"] for field in fields] == ["u7@example.com", "true"]
+    assert [field["input"] for field in fields] == ["u7@example.com", "true"]
     form.get_by_label("Body").fill('{"email": "root"}')
     press(form, "Send")
     expect(form.locator("output")).to_contain_text("\nemail: That name is reserved.\n")

@@ -274,7 +274,8 @@ def test_a_restore_keeps_the_current_password(tmp_path):
         call(app, "put", "new")
         undo(app, "1")
         assert stored(app, "kept") == {"1": {"name": "old", "password": "new"}}
-        assert "soma eval" in send(app, "add", key="2", fields={"name": "x"})["fields"]["password"]
+        problems = send(app, "add", key="2", fields={"name": "x"})["fields"]
+        assert "only the program can set this" in problems["password"]
 
 
 def hook(url, secret):

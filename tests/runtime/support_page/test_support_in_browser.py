@@ -65,7 +65,7 @@ def test_an_operator_finds_and_corrects_a_row(page, desk):
     email = page.get_by_label("email", exact=True)
     email.fill("ann")
     page.get_by_label("seats").fill("9007199254740993")
-    page.get_by_label("plan").select_option("Pro")
+    page.get_by_label("plan").first.select_option("Pro")
     page.get_by_label("renews", exact=True).fill("2030-01-31")
     page.get_by_label("address is null").check()
     press(page, "Save")
@@ -82,6 +82,54 @@ def test_an_operator_finds_and_corrects_a_row(page, desk):
     expect(history).to_contain_text(["olga changed", "vic changed", "vic created"])
     expect(history).to_contain_text(["user57@example.com → ann@", "→ <b id=forged>Ann</b>"])
     check_page(page)
+
+
+def group(scope, name):
+    return scope.get_by_role("group", name=name, exact=True)
+
+
+def test_nested_values_have_controls_and_untouched_parts_stay(page, desk):
+    before = desk.node.get("/routes/1/a")
+    sign_in(page, desk, "olga", "#slot=Desk.routes")
+    page.get_by_label("Key, part 1").fill("1")
+    page.get_by_label("Key, part 2").fill("a")
+    press(page, "Open")
+    expect(page.get_by_label("raw", exact=True)).not_to_be_editable()
+    stops, fares = group(page, "stops"), group(page, "fares")
+    stops.get_by_role("button", name="Remove").first.click()
+    press(page, "Add to stops")
+    stops.get_by_label("city").last.fill("<b id=forged>Rome")
+    page.get_by_label("Type of contact").select_option("Post")
+    group(page, "contact").get_by_label("city").fill("Bern")
+    page.get_by_label("steps is null").uncheck()
+    group(page, "steps").get_by_label("text").fill("Pack")
+    group(page, "extra").get_by_label("key").first.fill("share")
+    press(page, "Add to fares")
+    for key, fare, problem in ("1", "3", "each key only once"), ("2", "x", "2: expected Decimal"):
+        fares.get_by_label("key").last.fill(key)
+        fares.get_by_label("value").last.fill(fare)
+        press(page, "Save")
+        page.get_by_text(problem).wait_for()
+    check_page(page)
+    fares.get_by_label("value").last.fill("0.10")
+    press(page, "Save")
+    page.get_by_text("Saved.").wait_for()
+    after = desk.node.get("/routes/1/a")
+    assert after["stops"] == [before["stops"][1], {"city": "<b id=forged>Rome", "plan": "Free"}]
+    assert after["fares"] == {"1": "2.50", "2": "0.10"}
+    assert "Bern" in str(after["contact"])
+    assert after["steps"] == {"text": "Pack", "next": None}
+    assert repr(after["extra"]) == repr({"share": 1.0, "tags": ["7", 7, None]})
+    assert after["raw"] == before["raw"]
+
+    page.get_by_role("main").get_by_role("link", name="Desk.routes").click()
+    press(page, "Add row")
+    page.get_by_label("key[0]").fill("2")
+    page.get_by_label("key[1]").fill("b")
+    page.get_by_label("Type of contact").select_option("Nobody")
+    press(page, "Add")
+    page.get_by_text("Added.").wait_for()
+    assert desk.node.get("/routes/2/b")["stops"] == []
 
 
 def test_an_operator_follows_foreign_keys_and_deletes_a_row(page, desk):

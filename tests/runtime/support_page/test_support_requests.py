@@ -1,6 +1,5 @@
 """The requests of the support page, on each backend."""
 
-import json
 import shutil
 from urllib.request import Request, urlopen
 
@@ -46,7 +45,7 @@ def test_an_edit_parses_each_type_and_keeps_other_fields(desk):
     before, big = desk.node.get("/users/20"), 2**70 + 1
     address = {"city": "Rome", "plan": "Pro"}
     strings = {"plan": "Pro", "balance": "0.10", "renews": "2030-02-28"}
-    entered = {"seats": str(big), "active": "false", "address": json.dumps(address), **strings}
+    entered = {"seats": str(big), "active": "false", "address": address, **strings}
     assert desk.save("users", "20", **entered)[0] == 200
     changed = {"seats": big, "active": False, "address": address, **strings}
     assert desk.node.get("/users/20") == before | changed
@@ -71,7 +70,10 @@ def test_an_edit_keeps_a_streamed_file(desk):
         ("org", "9", "Desk.orgs has no such row"),
         ("seats", "1.5", "expected Int"),
         ("name", None, "expected String"),
-        ("address", "{", "as JSON"),
+        ("address", '{"city": "Rome"}', "expected Address"),
+        ("address", {"city": None, "plan": "Pro"}, "city: expected String"),
+        ("address", {"town": "Rome"}, "a field of Address"),
+        ("name", ["x"], "expected String"),
         ("login", "plain", "masked"),
         ("other", "1", "no such field"),
     ],

@@ -32,6 +32,7 @@ from ..support.row_history import row_history
 from ..support.row_names import row_name, user_names
 from ..support.row_search import Match, Search, search_rows
 from ..support.type_labels import type_label
+from ..support.value_inputs import Input
 lazy from ...executor.app import App
 
 Json = dict[str, Any]
@@ -63,7 +64,7 @@ class _Show(_RowRequest, tag="show"):
 
 class _Save(_RowRequest, tag="save"):
     version: str
-    fields: Annotated[dict[str, str | None], msgspec.Meta(min_length=1)]
+    fields: Annotated[dict[str, Input], msgspec.Meta(min_length=1)]
 
 
 class _Delete(_RowRequest, tag="delete"):
@@ -76,7 +77,7 @@ class _NewForm(msgspec.Struct, tag_field="do", tag="new"):
 
 
 class _Add(_RowRequest, tag="add"):
-    fields: dict[str, str | None]
+    fields: dict[str, Input]
 
 
 class _Restore(_RowRequest, tag="restore"):
@@ -127,11 +128,9 @@ async def respond(app: App, operator: Operator, body: bytes) -> tuple[int, Json]
         raise RequestRejected(403, _READ_ONLY, closes=False)
     if isinstance(request, _NewForm):
         key = display_text(await app.run(view.cell, False, unused_key, (app, view)))
-        return 200, {
-            "key": key,
-            "key_label": type_label(view.decl.declared.key),
-            "fields": RowForm(app, view, None, None).describe(),
-        }
+        blank = RowForm(app, view, None, None)
+        about_key = {"key": key, "key_parts": _key_parts(view)}
+        return 200, {**about_key, "fields": blank.describe(), "shapes": blank.shapes()}
     version = None if isinstance(request, _Add) else request.version
     editor = RowEditor(app, view, request.key, version, operator.name)
     children, about_children = await _children_to_restore(app, view, request)
@@ -232,6 +231,7 @@ async def _list_rows(app: App, view: SlotView, search: Search) -> Json:
             for path in (*columns, KEY, *key_parts)
         },
         "type": view.decl.type_text,
+        "key_parts": _key_parts(view),
         "is_encrypted": view.slot.rules.encrypted,
         "is_versioned": view.slot.rules.versioned,
         "can_add": not (page.is_log or add_obstacle(view)),
@@ -239,6 +239,13 @@ async def _list_rows(app: App, view: SlotView, search: Search) -> Json:
         "rows": list(map(describe, page.rows)),
         "bulk_writes": await _bulk_writes(app, view),
     }
+
+
+def _key_parts(view: SlotView) -> list[Json]:
+    """Describe the components of a slot's key. Only a tuple has several."""
+    declared = view.decl.declared.key
+    parts = declared.args if view.decl.tuple_key else (declared,)
+    return [{"kind": part.name, "label": type_label(part)} for part in parts]
 
 
 def _shortened(shown: str | None, longest: int) -> str | None:
@@ -268,6 +275,7 @@ async def _show_row(app: App, view: SlotView, shown_key: str, operator: Operator
     key, fields = view.key(stored), view.shown(row)
     references = ForeignKeys(app, view)
     history = await app.run(view.cell, False, row_history, (app, view, stored))
+    form = None if row is None else RowForm(app, view, row, key)
     authors = {change["by"] for change in history["history"] if change["by"]}
     return {
         **history,
@@ -276,7 +284,8 @@ async def _show_row(app: App, view: SlotView, shown_key: str, operator: Operator
         "version": version,
         "lock": lock,
         "is_versioned": view.slot.rules.versioned,
-        "fields": None if row is None else RowForm(app, view, row, key).describe(),
+        "fields": form and form.describe(),
+        "shapes": form and form.shapes(),
         "states": await app.run(view.cell, False, _states, (view, text(key))),
         "parents": references.parents(key, fields),
         "children": references.children(key, fields),

@@ -27,6 +27,7 @@ from .foreign_keys import Link
 from .row_form import InvalidFields, RowForm
 from .row_history import restore_warning, restored_value
 from .rule_advice import advice_on
+from .value_inputs import Input
 from .waiting_runs import WaitingRun, waiting_runs
 lazy from ...executor.app import App
 
@@ -37,7 +38,7 @@ _VIA = "support page"
 _OUTDATED = "the row has changed since you opened it: reload it, and repeat your change"
 _TAKEN = "a row with this key exists already"
 _OTHER_EFFECTS = "the rows that refer to this one have changed: review the deletion again"
-_CONCEALED = "the row does not have its declared type; soma eval shows the details"
+_CONCEALED = "the row does not have its declared type: correct its fields, or delete it"
 
 
 class Rejection(NamedTuple):
@@ -104,7 +105,7 @@ class RowEditor:
         self.change: Record | None = None
         self.warning = ""
 
-    async def save(self, entered: Mapping[str, str | None]) -> Effects | Rejection:
+    async def save(self, entered: Mapping[str, Input]) -> Effects | Rejection:
         """Replace some fields of the row, or add the row if it is absent."""
         app, view = self._app, self._view
         if self._version is None and (obstacle := add_obstacle(view)):

@@ -1,4 +1,4 @@
-"""The form of a row, generated from its type. Each control holds a string, or None for `()`."""
+"""The form of a row, generated from its type. `value_inputs.py` says what its controls hold."""
 
 from collections.abc import Mapping
 from typing import Any
@@ -9,15 +9,15 @@ from ...executor.audit.slot_view import KEY, VALUE, Fields, Row, SlotView, displ
 from ...model.stored_types import ANY, NORMALIZERS, RECORD_MARK, WHOLE_KEY, TypeName
 from ...validation.codecs import Codecs
 from ...validation.constraints import unconstrained
-from ...validation.declared_types import json_in
-from ...validation.mismatch import TypeMismatch
-from ...values import Value, Variant, equals_strictly
-from ...values.json_codec import to_json
+from ...validation.mismatch import TypeMismatch, mismatch
+from ...values import Value, equals_strictly
 from ...values.scalars import PRIMITIVES, SCALARS
-from .type_labels import type_label
+from .value_inputs import Input, NoInput, Shape, ValueInputs
 lazy from ...executor.app import App
 
 _SCALAR_NAMES = {SCALARS[name].representation: name for name in PRIMITIVES}
+_KEPT = ", and saving keeps it as it is"
+_LOCKED_AND_MISSING = "only the program can set this: add the row in the application"
 
 
 class InvalidFields(Exception):
@@ -33,66 +33,49 @@ class _Control:
     def __init__(self, codecs: Codecs, declared: TypeName, value: Value, shown: Value) -> None:
         if declared.name == ANY.name and type(value) in _SCALAR_NAMES:  # it keeps its type
             declared = TypeName(_SCALAR_NAMES[type(value)], optional=True)
-        self._types = codecs.types
-        self._declared = declared
-        self._codec = codecs.of(declared.text)
-        self._choices = self._list_choices()
-        self._is_json = not (self._choices or self._types.scalar(declared))
+        self.declared = declared
+        self._types, self._inputs = codecs.types, ValueInputs(codecs)
         self._text = display_text(shown)
-        self.is_missing = value is None and not self._codec.optional
+        self._input: Input = None
+        self.is_missing = value is None and not codecs.of(declared.text).optional
         self.lock = self._lock(value, shown)
         """Why the field cannot be edited, or ""."""
-        if self._is_json and value is not None and not self.lock:
-            self._text = to_json(codecs.to_wire(codecs.to_wire.renamed(value, str(declared))))
-            if not self._round_trips(value):
-                self.lock = "JSON cannot express this value: change it with soma eval"
-
-    def _list_choices(self) -> dict[str, Value]:
-        name = self._declared.name
-        if name == "Bool":
-            return {"true": True, "false": False}
-        variants = self._types.parts(name) if name in self._types.sums else ()
-        if any(variant.fields for variant in variants):
-            return {}
-        return {variant.name: Variant(name, variant.name) for variant in variants}
+        if not self.lock and not self._holds(value):
+            self.lock = f"no control can hold this value{_KEPT}"
 
     def _lock(self, value: Value, shown: Value) -> str:
         is_whole = shown is value or equals_strictly(shown, value)
         if not is_whole and MASK in (self._text or ""):
             return "masked"
-        if not is_whole or self._types.has_file(self._declared) or self._declared.name == "Bytes":
-            return "files, Bytes and secrets cannot be edited here"
+        if not is_whole or self._types.has_file(self.declared) or self.declared.name == "Bytes":
+            return f"files, Bytes and secrets cannot be edited here{_KEPT}"
         if len(self._text or "") > limits.FIELD_CHARS:
-            return "too long to edit here: change it with soma eval"
+            return f"this value is too long to edit here{_KEPT}"
         return ""
 
-    def _round_trips(self, value: Value) -> bool:
+    def _holds(self, value: Value) -> bool:
+        """Take a value as the input. Return False if a part would change without being edited."""
         try:
-            return equals_strictly(unconstrained(self.parse, self._text), value)
+            self._input = self._inputs.of(self.declared, value)
+            is_scalar = not isinstance(self._input, (list, dict))
+            return is_scalar or equals_strictly(unconstrained(self.parse, self._input), value)
         except TypeMismatch:
             return True  # the stored value is invalid, and an edit can only repair it
+        except NoInput, RecursionError:
+            return False
 
-    def parse(self, entered: str | None) -> Value:
+    def parse(self, entered: Input) -> Value:
         """Return the value for what was entered. Raises TypeMismatch."""
-        if entered is None:
-            return self._codec.accept(None)
-        if entered in self._choices:
-            return self._choices[entered]
-        if self._is_json:
-            return self._codec.accept(json_in(entered, f"{self._declared} as JSON"))
-        return self._codec.read(entered if self._declared.name == "String" else entered.strip())
+        try:
+            return self._inputs.parse(self.declared, entered)
+        except RecursionError:
+            raise mismatch("a value with fewer levels", "…") from None
 
     def describe(self) -> dict[str, Any]:
-        """Return what the page needs to draw the control."""
-        return {
-            "type": self._declared.text,
-            "label": type_label(self._declared),
-            "kind": "JSON" if self._is_json else self._declared.name,
-            "choices": list(self._choices),
-            "optional": self._codec.optional,
-            "text": self._text and self._text[: limits.FIELD_CHARS],
-            "lock": self.lock,
-        }
+        """Return what the page needs to draw the control. A locked one only shows a string."""
+        text = self._text and self._text[: limits.FIELD_CHARS]
+        shown = text if self.lock else self._input
+        return {"type": self.declared.text, "input": shown, "lock": self.lock}
 
 
 class RowForm:
@@ -105,6 +88,7 @@ class RowForm:
         codecs, facts = app.codecs, app.spec.storage
         self._normalized = facts.normalized_fields.get(view.decl.table, {})
         self._is_new = row is None
+        self._inputs = ValueInputs(codecs)
         if row is None:
             row = Row(codecs.completed({}, view.record.name) if view.record else None)
         self._row = row
@@ -121,10 +105,10 @@ class RowForm:
         }
         for name, control in self._controls.items():
             if row.error:
-                control.lock = "the row cannot be read: replace it with soma eval"
+                control.lock = "the row cannot be read: delete it, and add it again"
             elif (
                 view.is_secret(view.decl.name if name == VALUE else name)
-                and control.describe()["kind"] == "String"
+                and control.declared.name == "String"
             ):
                 control.lock = "masked"  # also while it is `()`, or a password would be stored
         parts = dict(enumerate(key)) if type(key) is list else {}
@@ -147,7 +131,11 @@ class RowForm:
         """Return the controls, in the order of the fields."""
         return [{"name": name, **control.describe()} for name, control in self._controls.items()]
 
-    def apply(self, entered: Mapping[str, str | None]) -> Value:
+    def shapes(self) -> dict[str, Shape]:
+        """Return the shape of each type that the controls need."""
+        return self._inputs.shapes(control.declared for control in self._controls.values())
+
+    def apply(self, entered: Mapping[str, Input]) -> Value:
         """Return the row with some fields replaced. Raises InvalidFields."""
         values, problems = {}, {}
         if self._is_new:
@@ -157,34 +145,34 @@ class RowForm:
                     raise InvalidFields({KEY: problem})
         for name in self._missing(entered):
             is_locked = self._controls[name].lock
-            problems[name] = "add such a row with soma eval" if is_locked else "a value is required"
-        for name, string in entered.items():
+            problems[name] = _LOCKED_AND_MISSING if is_locked else "a value is required"
+        for name, given in entered.items():
             control = self._controls.get(name)
-            if control is None or (problem := self._obstacle(name, string)):
+            if control is None or (problem := self._obstacle(name, given)):
                 problems[name] = problem if control else "the row has no such field"
                 continue
             try:
-                values[name] = control.parse(string)
+                values[name] = control.parse(given)
             except TypeMismatch as error:
                 problems[name] = str(error)
         if problems:
             raise InvalidFields(problems)
         return {**self._row.value, **values} if self._has_fields else values.get(VALUE)
 
-    def _obstacle(self, name: str, entered: str | None) -> str:
+    def _obstacle(self, name: str, entered: Input) -> str:
         """Return why a field cannot have what was entered, whatever its type, or ""."""
         if name in self._from_key:
             key = self._from_key[name]
             return "" if entered == key else f"it follows the key, and must be {key}"
         return self._controls[name].lock or self._misspelling(name, entered)
 
-    def _misspelling(self, name: str, entered: str | None) -> str:
+    def _misspelling(self, name: str, entered: Input) -> str:
         for wording, normalize in map(NORMALIZERS.__getitem__, self._normalized.get(name, ())):
-            if entered is not None and normalize(entered) != entered:
+            if isinstance(entered, str) and normalize(entered) != entered:
                 return f"the program stores this {wording}: enter {normalize(entered)}"
         return ""
 
-    def _missing(self, entered: Mapping[str, str | None]) -> list[str]:
+    def _missing(self, entered: Mapping[str, Input]) -> list[str]:
         """Return the fields without which a new row cannot be stored."""
         if not self._is_new:
             return []

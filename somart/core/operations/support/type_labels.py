@@ -32,8 +32,6 @@ _CONSTRAINTS = {
 
 def type_label(declared: TypeName) -> str:
     """Return a type and its constraints in words. The program's own types keep their names."""
-    if not declared.name:  # a tuple key
-        return f"[{', '.join(map(type_label, declared.args))}] as JSON"
     phrases = [_NOUNS.get(declared.name, declared.name)]
     if collection := _COLLECTIONS.get(declared.name):
         phrases = [f"{collection} ({type_label(declared.item)})"]

@@ -81,7 +81,8 @@ const sendChange = (action, content) => requestChange("rows", JSON.stringify({ .
 function searchTools(query, page) {
   const input = (label, placeholder, more) => h("input", { "aria-label": label, placeholder, autocomplete: "off", ...more });
   const words = input("Search", "Search keys and values", { type: "search", value: query.search, maxlength: 200 });
-  const key = input("Key", "Exact key", { required: true });
+  const keys = page.key_parts.map(({ label }, at, parts) => parts.length === 1 ? input("Key", "Exact key", { required: true })
+    : input(`Key, part ${at + 1}`, `Key: ${label}`, { required: true }));
   const field = h("select", { "aria-label": "Filter field" }, Object.keys(page.filters).map(name => option(name, fieldName(name))));
   const test = h("select", { "aria-label": "Filter condition" }, TESTS.map(name => option(name)));
   let operand = input("Filter value");
@@ -104,7 +105,7 @@ function searchTools(query, page) {
   }, `${filterText(filter)} ×`);
   return h("section", { class: "tools", "aria-label": "Find rows" },
     form({ role: "search" }, () => apply(query.filters), words, h("button", { class: "primary" }, "Search")),
-    !page.is_log && form(null, () => go({ slot: query.slot, key: key.value }), key, h("button", null, "Open")),
+    !page.is_log && form(null, () => go({ slot: query.slot, key: keyText(page.key_parts, keys.map(key => key.value)) }), keys, h("button", null, "Open")),
     filterForm,
     query.filters.length > 0 && h("div", { class: "row" }, query.filters.map(chip)));
 }
@@ -159,53 +160,130 @@ async function listView({ cursor, ...query }, problem) {
 
 // --- one row -------------------------------------------------------------------------------------
 
-function inputFor(field, isLocked) {
-  const text = field.text ?? "";
+// An editor has an `element`, and a `value()` that is an input as `value_inputs.py` describes it.
+// Its `context` has the `shapes` of the row's types, and says whether it `isLocked`.
+
+function inputFor({ kind, choices }, text, isLocked) {
   let input;
-  if (field.choices.length && !field.lock) {
-    input = h("select", { disabled: isLocked }, [...new Set([...field.choices, text])].map(choice => option(choice)));
-  } else if ((field.kind === "JSON" && !field.lock) || /[\r\n]/.test(text) || text.length > 80) {
+  if (choices.length) {
+    input = h("select", { disabled: isLocked }, [...new Set([...choices, text])].map(choice => option(choice)));
+  } else if (/[\r\n]/.test(text) || text.length > 80) {
     const rows = Math.min(10, text.split("\n").length + Math.ceil(text.length / 70));
-    input = h("textarea", { class: field.kind, rows, readonly: isLocked, spellcheck: "false" });
+    input = h("textarea", { rows, readonly: isLocked, spellcheck: "false" });
   } else {
-    const isDate = field.kind === "Date" && /^(\d{4}-\d\d-\d\d)?$/.test(text);
+    const isDate = kind === "Date" && /^(\d{4}-\d\d-\d\d)?$/.test(text);
     input = h("input", { type: isDate ? "date" : "text", readonly: isLocked, autocomplete: "off" });
   }
   input.value = text;
   return input;
 }
 
-function control(field, at, isRowLocked) {
-  const isLocked = isRowLocked || !!field.lock, label = fieldName(field.name);
-  const input = inputFor(field, isLocked);
-  const problem = h("div", { class: "problem", id: `problem-${at}` });
-  const absent = h("input", { type: "checkbox", "aria-label": `${label} is null`, checked: field.text === null, disabled: isLocked });
-  input.id = `field-${at}`;
-  input.setAttribute("aria-describedby", problem.id);
-  const hint = h("small", { class: "dim" });
+function scalarEditor(shape, stored, { isLocked }, name) {
+  const input = inputFor(shape, stored ?? "", isLocked), hint = h("small", { class: "dim" });
+  const initial = input.value;  // not `stored`, whose line breaks the browser has normalized
   function showHint() {
-    const time = timeIn(field.name, input.value);
+    const time = timeIn(name, input.value);
     if (input.matches("input") && input.value !== input.value.trim()) fill(hint, "This begins or ends with white space.");
-    else fill(hint, isNaN(time) ? field.kind === "DateTime" && "For example 2030-01-31T09:30:00Z" : localTime(time));
+    else fill(hint, isNaN(time) ? shape.kind === "DateTime" && "For example 2030-01-31T09:30:00Z" : localTime(time));
   }
-  input.oninput = () => { absent.checked = field.optional && field.kind !== "String" && !input.value; showHint(); };
-  absent.onchange = () => { input.value = absent.checked ? "" : field.text ?? ""; showHint(); };
+  input.oninput = showHint;
   showHint();
-  const value = () => absent.checked ? null : input.value;
-  const initial = value();  // not `field.text`, whose line breaks the browser has normalized
+  return { input, element: [input, hint], value: () => input.value === initial ? stored ?? "" : input.value };
+}
+
+function recordEditor({ fields }, stored, context) {
+  const inputOf = field => stored ? (Object.hasOwn(stored, field.name) ? stored[field.name] : null) : field.input;
+  const parts = fields.map(field => control({ ...field, input: inputOf(field) }, context));
+  return { element: parts.map(({ element }) => element), value: () => Object.fromEntries(parts.map(({ name, value }) => [name, value()])) };
+}
+
+// Edit the items of a List, or the entries of a Map.
+function collectionEditor({ kind, key, item }, stored, context, name) {
+  const list = h("div", { class: "parts" }), values = new Map();
+  function add(input) {
+    const parts = kind === "list" ? [control({ name: "item", type: item, input }, context)]
+      : [control({ name: "key", type: "String", label: context.shapes[key].label, input: input?.[0] ?? "" }, context),
+        control({ name: "value", type: item, input: input?.[1] ?? null }, context)];
+    const row = h("div", { class: "parts item" }, parts.map(({ element }) => element),
+      !context.isLocked && button("Remove", () => { values.delete(row); row.remove(); }));
+    values.set(row, () => kind === "list" ? parts[0].value() : parts.map(({ value }) => value()));
+    list.append(row);
+    return row;
+  }
+  for (const input of stored ?? []) add(input);
+  return {
+    element: [list, !context.isLocked && button(`Add to ${name}`, () => add(null).querySelector("input, select, textarea")?.focus())],
+    value: () => [...values.values()].map(value => value()),
+  };
+}
+
+// Edit a variant with its fields, or an untyped value with its type.
+function alternativeEditor({ variants, types }, stored, context, name) {
+  const options = variants ? Object.keys(variants).map(variant => option(variant)) : types.map(type => option(type, context.shapes[type].label));
+  const choice = h("select", { "aria-label": `Type of ${name}`, disabled: context.isLocked }, !stored && option(""), options);
+  const body = h("div", { class: "parts" });
+  let chosen;
+  choice.onchange = () => {
+    if (!choice.value) return fill(body);  // a first choice would be endless for a type that contains itself
+    const input = choice.value === stored?.[0] ? stored[1] : null;
+    chosen = variants ? recordEditor({ fields: variants[choice.value] }, input, context) : control({ name: "content", type: choice.value, input }, context);
+    fill(body, chosen.element);
+  };
+  if (stored) choice.value = stored[0];
+  choice.onchange();
+  return { element: [choice, body], value: () => choice.value ? [choice.value, chosen.value()] : null };
+}
+
+const NESTED_EDITORS = new Map([["record", recordEditor], ["list", collectionEditor], ["map", collectionEditor],
+  ["variant", alternativeEditor], ["any", alternativeEditor]]);
+let controlCount = 0;
+
+// Return the labelled editor of a field or an item. One with a `lock` only shows its text.
+function control(field, context) {
+  const label = fieldName(field.name), id = `field-${++controlCount}`, isLocked = context.isLocked || !!field.lock;
+  const shape = { ...context.shapes[field.type], ...field.lock && { kind: "String", choices: [] } };
+  const nestedEditor = NESTED_EDITORS.get(shape.kind), problem = h("div", { class: "problem", id: `problem-${id}` });
+  const absent = h("input", { type: "checkbox", "aria-label": `${label} is null`, checked: shape.optional && field.input === null, disabled: isLocked });
+  let editor, target;
+  if (nestedEditor) {
+    target = h("div", { class: "parts nested", role: "group", "aria-label": label, tabindex: -1 });
+    // The parts of a null are drawn on demand, since a type may contain itself.
+    absent.onchange = () => {
+      editor = absent.checked ? null : nestedEditor(shape, field.input, { ...context, isLocked }, label);
+      fill(target, editor?.element);
+    };
+    absent.onchange();
+  } else {
+    editor = scalarEditor(shape, field.input, { isLocked }, field.name);
+    target = editor.input;
+    target.addEventListener("input", () => { absent.checked = shape.optional && shape.kind !== "String" && !target.value; });
+    absent.onchange = () => { target.value = absent.checked ? "" : field.input ?? ""; target.oninput(); };
+  }
+  target.id = id;
+  target.setAttribute("aria-describedby", problem.id);
+  const value = () => absent.checked ? null : editor.value(), initial = JSON.stringify(value());
   return {
     name: field.name,
     value,
-    isChanged: () => value() !== initial,
+    isChanged: () => JSON.stringify(value()) !== initial,
+    // An empty collection is a value, although nothing has been typed into it.
+    isComplete: !!nestedEditor && !shape.optional,
     report(message) {
       fill(problem, message);
-      input.setAttribute("aria-invalid", !!message);
+      target.setAttribute("aria-invalid", !!message);
     },
     element: h("div", { class: "field" },
-      h("div", { class: "row" }, h("label", { for: input.id }, label), h("small", { class: "dim", title: field.type }, field.label),
-        field.optional && h("label", { class: "absent" }, absent, " null")),
-      input, hint, field.lock && h("small", { class: "dim" }, sentence(field.lock)), problem),
+      h("div", { class: "row" }, nestedEditor ? h("b", null, label) : h("label", { for: id }, label),
+        h("small", { class: "dim", title: field.type }, field.label ?? shape.label),
+        shape.optional && h("label", { class: "absent" }, absent, " null")),
+      nestedEditor ? target : editor.element, field.lock && h("small", { class: "dim" }, sentence(field.lock)), problem),
   };
+}
+
+// Return the key that the texts of its components spell. A tuple is written as the node writes it.
+function keyText(parts, texts) {
+  const isBare = (text, at) => ["Int", "BigInt", "Bool"].includes(parts[at].kind) && /^(-?(0|[1-9]\d*)|true|false)$/.test(text.trim());
+  return parts.length === 1 ? texts[0] : `[${texts.map((text, at) => isBare(text, at) ? text.trim() : JSON.stringify(text)).join(", ")}]`;
 }
 
 const lostRows = slots => slots.length > 0 && notice("warn",
@@ -238,18 +316,19 @@ function showFailure(error, alert, controls, ...more) {
   fill(alert, error.status < 500 && "Nothing was changed. ", sentence(error.message), " ", all ? [
     rows.map(([key, name]) => h("div", null, link({ slot: all.slot, key }, rowName(key, name)))), link(all, "All of them"),
   ] : [error.links?.map(wayOut), more]);
-  for (const { name, report } of controls) report(problems.get(name));
+  for (const { name, report } of controls) report(problems.get(name.replace(/^_key\[0]$/, "_key")));
   document.querySelector('[aria-invalid="true"]')?.focus();
 }
 
 async function newRowView({ slot }) {
   const blank = await send("new", { slot }), alert = notice("bad");
-  const key = { name: "_key", label: blank.key_label, kind: "String", choices: [], text: blank.key ?? "" };
-  const controls = edited = [key, ...blank.fields].map((field, at) => control(field, at, false));
+  const keyField = ({ label }, at, parts) => ({ name: parts.length === 1 ? "_key" : `_key[${at}]`, label, type: "String", input: blank.key ?? "" });
+  const [keys, others] = [blank.key_parts.map(keyField), blank.fields].map(fields => fields.map(field => control(field, { shapes: blank.shapes })));
+  const controls = edited = [...keys, ...others];
   async function add() {
-    const [keyControl, ...others] = controls, target = { slot, key: keyControl.value() };
+    const target = { slot, key: keyText(blank.key_parts, keys.map(({ value }) => value())) };
     if (!target.key) throw Object.assign(new Error("the row has no key"), { fields: { _key: "a value is required" } });
-    const entered = others.filter(({ isChanged }) => isChanged());
+    const entered = others.filter(({ isChanged, isComplete }) => isChanged() || isComplete);
     await sendChange("add", { ...target, fields: Object.fromEntries(entered.map(({ name, value }) => [name, value()])) });
     history.replaceState(null, "", href(target));
     await render("Added.");
@@ -294,7 +373,7 @@ function restoreButton({ slot, key }, row, { id }, text, style) {
 
 function editor({ slot, key }, row) {
   const target = { slot, key, version: row.version }, alert = notice("bad");
-  const controls = edited = row.fields.map((field, at) => control(field, at, !!row.lock));
+  const controls = edited = row.fields.map(field => control(field, { shapes: row.shapes, isLocked: !!row.lock }));
   const report = error => showFailure(error, alert, controls,
     !Object.keys(error.fields ?? {}).length && !error.links && error.status !== 401 && button("Reload row", () => render()));
   async function save() {
