@@ -25,6 +25,7 @@ from ..workflows import syntax as s
 from .columns import Cells
 from .controls import Controls
 from .declared_types import whole
+from .labels import label_of_piece
 from .later_checks import IS_REFUSED
 from .notices import RESULT, Notice
 from .page_scope import PageScope, plain_param, queried
@@ -347,7 +348,9 @@ class LoweredButton:
         if at is None or not self._button.is_form:
             return self._heading(), []
         headings = [part.value for part in parts[:at] if isinstance(part, n.Heading)]
-        title = s.call("to_string", headings[-1]) if headings else self._button.text
+        title: n.Expr = self._button.text
+        if headings:
+            title = label_of_piece(self._pages, self._scope.page, headings[-1])
         below = takewhile(lambda part: isinstance(part, n.ExprStmt), parts[at + 1 :])
         return title, [part.value for part in below]
 

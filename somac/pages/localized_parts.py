@@ -5,6 +5,7 @@ Ui.link("Help", "/help")    →   Ui.link(translate("Help", _view), "/help")
 role: display(m.role)       →   role: display(m.role, _view)
 """
 
+from collections.abc import Callable
 from dataclasses import replace
 from typing import Any, cast
 
@@ -12,14 +13,19 @@ from ..frontend import nodes as n
 from ..frontend.ast_walk import rewrite, walk
 from ..workflows import syntax as s
 from .cell_pages import CellPages
+from .labels import is_wording, label_of_piece
 from .syntax import VIEW, interpolated, names_in, placed
 
 _OWN_VIEW = "view"
 """The variable by which a page's own code has its `PageView`."""
+_LABELLED_PIECES = ("up", "heading", "text", "figure", "button", "post_button", "download")
+"""The pieces of the library that translate their second argument."""
 
 
 def localized(pages: CellPages, page: n.Page) -> n.Page:
     """Return a page whose shown parts use its view. What it computes for a route stays neutral."""
+
+    labelled = [pages.ui(piece).name for piece in _LABELLED_PIECES]
 
     def shown(node: n.Node) -> n.Node:
         match node:
@@ -28,7 +34,19 @@ def localized(pages: CellPages, page: n.Page) -> n.Page:
             case n.Call(name, (n.Str() as text, *rest)) if name == pages.ui("link").name:
                 is_local = _has_words(text) or _has_holes(text)
                 return replace(node, args=(_translated(text), *rest)) if is_local else node
+            case n.Call(name, (view, text, *rest)) if name in labelled:
+                if not is_wording(pages, page, text):
+                    label = label_of_piece(pages, page, with_translations(text))
+                    return replace(node, args=(view, label, *rest))
         return node
+
+    def with_translations(text: Any) -> Any:
+        """Translate the program's own words in a value that may also be users' text."""
+        if isinstance(text, n.Str):
+            return _translated(text) if _has_words(text) or _has_holes(text) else text
+        if isinstance(text, (n.Name, n.Call)) and is_wording(pages, page, text):
+            return _translated(text)
+        return _with_branches(text, with_translations)
 
     def part(node: n.Node) -> n.Node:
         match node:
@@ -43,8 +61,8 @@ def localized(pages: CellPages, page: n.Page) -> n.Page:
             case n.Figure(label, value):
                 figure = replace(node, label=_as_template(label), value=_with_local_values(value))
                 return rewrite(figure, shown)
-            case n.Heading():
-                return rewrite(node, shown)
+            case n.Heading(value) if not is_wording(pages, page, value):
+                return rewrite(replace(node, value=with_translations(value)), shown)
         return node
 
     def block(statements: n.Block) -> n.Block:
@@ -88,26 +106,28 @@ def _has_holes(text: n.Str) -> bool:
 
 def _with_local_values(shown: Any) -> Any:
     """Return a shown value whose interpolations, as in "{kilos} kg", have the page's notation."""
+    if isinstance(shown, n.Str):
+        return _as_template(shown)
+    return _with_branches(shown, _with_local_values)
+
+
+def _with_branches(shown: Any, convert: Callable[[Any], Any]) -> Any:
+    """Return a value with each of its alternatives or concatenated parts converted."""
     match shown:
-        case n.Str():
-            return _as_template(shown)
         case n.If(_, then, otherwise):
-            then, otherwise = map(_with_local_values, (then, otherwise))
-            return replace(shown, then=then, otherwise=otherwise)
+            return replace(shown, then=convert(then), otherwise=convert(otherwise))
         case n.Binary("+" | "??", left, right):
-            return replace(shown, left=_with_local_values(left), right=_with_local_values(right))
+            return replace(shown, left=convert(left), right=convert(right))
         case n.Block((*earlier, last)):
-            return replace(shown, statements=(*earlier, _with_local_values(last)))
+            return replace(shown, statements=(*earlier, convert(last)))
         case n.Match(_, arms):
-            return replace(
-                shown, arms=tuple(replace(x, body=_with_local_values(x.body)) for x in arms)
-            )
+            return replace(shown, arms=tuple(replace(x, body=convert(x.body)) for x in arms))
         case n.ExprStmt(value):
-            return replace(shown, value=_with_local_values(value))
+            return replace(shown, value=convert(value))
     return shown
 
 
-def _translated(text: n.Str) -> n.Call:
+def _translated(text: n.Expr) -> n.Call:
     return placed(replace(s.call("translate", text, VIEW), is_builtin=True), text.span)
 
 

@@ -24,6 +24,7 @@ from ..workflows import syntax as s
 from .buttons import LoweredButton
 from .columns import Cells, columns_in
 from .histories import history_of
+from .labels import label_of_piece
 from .notices import document
 from .overviews import chart_of, figure_of
 from .page_scope import PageScope, fixed_title
@@ -74,7 +75,7 @@ class LoweredPage:
         if state:
             params = [*(x for x in params if x not in state.own_filters), state.param]
             lines += state.bindings_or_defaults()
-        lines.append(s.let(_TITLE, s.text(label_of(n.Param(page.name, s.ANY)))))
+        lines.append(s.let(_TITLE, s.text(label_of(n.Param(page.name, s.ANY))), s.ANY))
         lines.append(s.let(_PARTS, items(()), s.list_of(s.ANY)))
         parts = self._lines(page.body.statements)
         if state and state.own_filters:
@@ -123,9 +124,9 @@ class LoweredPage:
             case n.ExprStmt(value):
                 return [_adding(items([value]))]
             case n.Heading(value, is_title=True):
-                return [n.Assign(_TITLE, "=", s.call("to_string", value))]
+                return [n.Assign(_TITLE, "=", self._label(value))]
             case n.Heading(value):
-                return [_adding(items([self._pages.draw("heading", s.call("to_string", value))]))]
+                return [_adding(items([self._pages.draw("heading", self._label(value))]))]
             case n.Show():
                 return self._show(part)
             case n.History():
@@ -144,6 +145,9 @@ class LoweredPage:
                 return self._page_button(self._button(part))
         fix = "move it to a helper; to repeat markup, write `rows |> map(row => markup(…))`"
         raise InvalidPage("a page cannot have this statement", part, fix)
+
+    def _label(self, value: n.Expr) -> n.Expr:
+        return label_of_piece(self._pages, self._scope.page, value)
 
     def _is_passed(self, variable: str) -> bool:
         buttons = [node for node in walk(self._scope.page.body) if isinstance(node, n.Button)]

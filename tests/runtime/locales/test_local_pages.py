@@ -290,6 +290,48 @@ def test_a_value_in_a_sentence_has_the_notation_of_its_page():
     assert "At most 1.125 kg." in visitor.get("/").press("Ship").source
 
 
+NOTES = """
+cell type Note { id: Int, title: String? }
+cell Notes [public, frame(german)] {
+    memory { notes: Map<Int, Note> }
+    on german() -> Frame { { language: "de", words: { Rent: "Miete", Untitled: "Ohne Titel" } } }
+    on put(note: Note) [PUT "/api/note"] { notes.set(note.id, note) }
+    on touch(id: Int, n: Int) [POST "/api/touch"] { require n > 0 else 409 "Too few." }
+    on kind(id: Int) -> String { if id > 0 { "Rent" } else { "Untitled" } }
+    page list() [GET "/notes"] { table for note in notes { title } }
+    page detail(id: Int) [GET "/notes/{id}"] {
+        let name = notes[id]?.title
+        title name ?? "Untitled"
+        heading kind(id)
+        heading "{name ?? ""}"
+        form "Touch" touch(id) [notice("Saved: {name ?? ""}")]
+        Ui.up(view, name ?? kind(id), "/own")
+    }
+}"""
+
+
+@pytest.fixture(scope="module")
+def reader():
+    return Visitor(Served(NOTES))
+
+
+@pytest.mark.parametrize("title", ["Rent", "Cancel", "<b>Tom & 'Jerry'"])
+def test_stored_text_is_not_translated(reader, title):
+    reader.api("PUT", "/api/note", {"id": 1, "title": title})
+    page = reader.get("/notes/1")
+    assert page.texts("title, .ui-up, h1, h2") == [title, title, title, "Miete", title]
+    assert page.press("Touch", n="0").texts("h1") == [title]
+    assert page.press("Touch", n="1").texts(".ui-notice") == [f"Saved: {title}"]
+
+
+def test_a_literal_beside_stored_text_is_translated(reader):
+    assert reader.get("/notes/2").texts(".ui-up, h1") == ["Miete", "Ohne Titel"]
+
+
+def test_a_pages_own_link_up_replaces_the_generated_one(reader):
+    assert [link["href"] for link in reader.get("/notes/2").document.select(".ui-up")] == ["/own"]
+
+
 def test_without_a_language_an_interpolation_is_plain():
     visitor = Visitor(Served(LOTS.replace('language: "de"', "").replace("{l.kilos}", "{l.price}")))
     lot = {"id": 1, "kilos": "1", "price": "1234.5", "due": "2027-03-01", "code": ""}
