@@ -86,6 +86,9 @@ def test_the_starter(tmp_path, monkeypatch, rounds):
 def test_the_shop(tmp_path, monkeypatch, rounds):
     monkeypatch.setenv("PAY_KEY", "only-for-the-law")
     shutil.copytree(ROOT / "examples/shop", tmp_path / "shop")
+    # The law's buyers have sessions instead of secrets, and must keep their role.
+    accounts = tmp_path / "shop/lib/accounts.cell"
+    accounts.write_text(accounts.read_text().replace("else { [] }", "else { caller.roles }"))
     project = Project(tmp_path / "shop/main.cell", worlds.SHOP)
     assert project.buttons
     post_every_button(Trial(project, rounds), rounds)

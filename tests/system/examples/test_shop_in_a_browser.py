@@ -1,4 +1,4 @@
-"""An organiser's walk through the ticket shop in Chromium, on one node and on two with PostgreSQL.
+"""An organiser and buyers use the ticket shop in Chromium, on one node and on two with PostgreSQL.
 
 With `SHOP_PICTURES=FOLDER`, it saves screenshots of each page at two sizes.
 """
@@ -29,23 +29,36 @@ from tests.support.waiting import WAIT_SECONDS, wait_until
 pytestmark = [pytest.mark.slow, needs_browser]
 
 MAIN = ROOT / "examples/shop/main.cell"
-ANN = "ann@example.com"
+ANN, BUYER, WALT = (f"{name}@example.com" for name in ("ann", "buyer", "walt"))
 WEBHOOK_SECRET = "whsec_only-for-this-test"
-SIZES = {"phone": {"width": 375, "height": 680}, "desktop": {"width": 1200, "height": 760}}
+SIZES = {"phone": {"width": 390, "height": 844}, "desktop": {"width": 1280, "height": 800}}
 
 
 class Provider(ThreadingHTTPServer):
     """Responds to refunds with its `statuses`, and then with 200 once `may_confirm` is set."""
 
     def __init__(self):
-        super().__init__(("127.0.0.1", 0), _Refunding)
+        super().__init__(("127.0.0.1", 0), _Responding)
         self.statuses = []
         self.may_confirm = threading.Event()
 
 
-class _Refunding(BaseHTTPRequestHandler):
+class _Responding(BaseHTTPRequestHandler):
+    def do_GET(self):
+        self.reply("text/html", f"<main>Provider: {self.path}</main>")
+
+    def reply(self, content_type, text):
+        self.send_response_only(200)
+        self.send_header("Content-Type", content_type)
+        self.end_headers()
+        self.wfile.write(text.encode())
+
     def do_POST(self):
-        self.rfile.read(int(self.headers["Content-Length"]))
+        sent = json.loads(self.rfile.read(int(self.headers["Content-Length"])))
+        if self.path == "/sessions":
+            url = f"http://127.0.0.1:{self.server.server_port}/pay/{sent['amount']}"
+            self.reply("application/json", json.dumps({"url": url}))
+            return
         if self.server.statuses:
             status = self.server.statuses.pop(0)
         else:
@@ -57,7 +70,7 @@ class _Refunding(BaseHTTPRequestHandler):
             self.end_headers()
 
 
-class Organiser:
+class Visitor:
     """A browser tab that opens each address on the next node."""
 
     def __init__(self, page, nodes):
@@ -106,9 +119,9 @@ class Organiser:
             self.page.get_by_role("link", name=name).click()
         return started.value.path().read_text("utf-8-sig")
 
-    def mailed_path(self, words):
+    def mailed_path(self, words, to=ANN):
         """Return the path of the link in the mail with these words, which a node prints."""
-        mail = re.compile(rf"Mail to {ANN}: .*{words}.* http://localhost:8080(/[^\s\"]*)")
+        mail = re.compile(rf"Mail to {to}: .*{words}.* http://localhost:8080(/[^\s\"]*)")
         return wait_until(lambda: mail.search("".join(node.log for node in self._nodes)), words)[1]
 
     def check_layout(self, name):
@@ -158,10 +171,14 @@ def open_cart(node, voucher=None):
 
 def buy_ticket(node, name):
     cart = open_cart(node).body
-    buyer = {"email": "buyer@example.com", "name": name}
+    buyer = {"email": BUYER, "name": name}
     secret = {"X-Secret": cart["secret"]}
     assert node.request("POST", f"/api/my/carts/{cart['id']}/order", buyer, secret).status == 201
-    charge = {"id": f"ch_{cart['id']}", "order": cart["id"], "amount": 2500, "currency": "EUR"}
+    pay(node, cart["id"], 2500)
+
+
+def pay(node, order, amount):
+    charge = {"id": f"ch_{order}_{amount}", "order": order, "amount": amount, "currency": "EUR"}
     notice = {"id": charge["id"], "type": "charge.succeeded", "data": charge}
     now = int(time.time())
     digest = hmac.digest(WEBHOOK_SECRET.encode(), f"{now}.{json.dumps(notice)}".encode(), "sha256")
@@ -280,7 +297,7 @@ def refund_in_every_state(ann, order, provider):
 def read_the_totals(ann, event):
     ann.press("Summer gig")
     assert ann.path == event
-    assert "Valid tickets 1 Paid 50.00 EUR Refunded 25.00 EUR Takings 25.00 EUR" in ann.text()
+    assert "Valid tickets 1 Received 50.00 EUR Refunded 25.00 EUR Takings 25.00 EUR" in ann.text()
     attendees = ann.download("Attendees as CSV")
     assert "Bea" in attendees
     assert "Carl" not in attendees
@@ -296,6 +313,50 @@ def read_the_totals(ann, event):
     ann.check_layout("refunds")
 
 
+def follow_link(guest, words, to):
+    guest.open(guest.mailed_path(words, to))
+    guest.check_layout("guest-link")
+    guest.submit()
+    return guest.path
+
+
+def see_the_refunded_order(guest):
+    follow_link(guest, "Your order is refunded", BUYER)
+    assert guest.text("h1") == "Order A-000002"
+    assert "Refunded 25.00 EUR" in guest.text()
+    assert guest.row("Not valid").count() == 1
+    assert guest.text("tbody .ui-badge") == "Failed Failed Done"
+    guest.check_layout("guest-refunded")
+    return guest.path
+
+
+def take_an_offer_and_pay(ann, event, guest, node):
+    ann.open(event)
+    ann.press("Edit", row="Hall")
+    ann.submit(size="2")
+    cart = open_cart(node).body
+    waiter = {"product": cart["lines"][0]["product"], "email": WALT}
+    assert node.request("POST", "/api/shop/gig/waitlist", waiter).status == 202
+    node.request("DELETE", f"/api/my/carts/{cart['id']}", None, {"X-Secret": cart["secret"]})
+
+    purchase = follow_link(guest, "A seat for Summer gig", WALT)
+    guest.check_layout("guest-offer")
+    guest.press("Take the seat")
+    guest.check_layout("guest-cart")
+    guest.submit(email=WALT, name="Walt")
+    order = int(purchase.rpartition("/")[2])
+    pay(node, order, 1000)
+    assert follow_link(guest, "Please pay", WALT) == purchase
+    assert "Still to pay 15.00 EUR" in guest.text()
+    guest.check_layout("guest-pending")
+    guest.press("Pay")
+    assert guest.text() == "Provider: /pay/1500"
+    pay(node, order, 1500)
+    follow_link(guest, "Your tickets", WALT)
+    assert re.search(r"Standard 25.00 EUR [0-9a-f-]{36}", guest.text("tbody"))
+    guest.check_layout("guest-paid")
+
+
 @pytest.mark.parametrize("storage", ["one node", "two nodes with PostgreSQL"])
 def test_an_organiser_sells_and_refunds(browser, package, tmp_path, request, storage):
     database_url = None if storage == "one node" else request.getfixturevalue("database_url")
@@ -304,7 +365,7 @@ def test_an_organiser_sells_and_refunds(browser, package, tmp_path, request, sto
         browser.new_context(viewport=SIZES["desktop"], timezone_id="America/New_York") as context,
     ):
         context.set_default_timeout(WAIT_SECONDS * 1000)
-        ann = Organiser(context.new_page(), nodes)
+        ann = Visitor(context.new_page(), nodes)
         sign_up(ann)
         event = set_up_event_in_berlin(ann, nodes[-1])
         withdraw_a_voucher(ann, nodes[-1])
@@ -313,3 +374,13 @@ def test_an_organiser_sells_and_refunds(browser, package, tmp_path, request, sto
         keep_the_currency(ann, event)
         refund_in_every_state(ann, find_an_order(ann), provider)
         read_the_totals(ann, event)
+
+        # The guest's tab shares Ann's cookies, as when an organiser tries her own shop.
+        guest = Visitor(context.new_page(), nodes)
+        refunded = see_the_refunded_order(guest)
+        take_an_offer_and_pay(ann, event, guest, nodes[-1])
+        guest.open(refunded)
+        assert guest.text("h1") == "Order A-000002"
+        context.clear_cookies(name="purchase_secret")
+        guest.open(refunded)
+        assert guest.text("[role=alert]") == "Open the link in your mail to see this page."

@@ -18,7 +18,9 @@ from somac.frontend.source import Source
 
 LAW_CELL = """
 cell Law [prefix: "/law", public] {
-    on law_login(user: String, roles: List<String>) [POST "/login"] { sign_in(user, roles) }
+    on law_login(user: String, roles: List<String>, claims: Map) [POST "/login"] {
+        sign_in(user, roles, claims)
+    }
     on law_visible(req: Request) [GET "/visible"] { law_rows(req) }
     on law_stored(req: Request) [GET "/stored", bypass_policies] { law_rows(req) }
     on law_rows(req: Request) { { user: req.user, slots: { SLOTS } } }

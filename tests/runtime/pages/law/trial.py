@@ -6,6 +6,7 @@ One twin gets the posts of forms, and the other the requests of their routes.
 import json
 import re
 from collections import Counter, defaultdict
+from collections.abc import Mapping
 from random import Random
 from typing import NamedTuple
 from urllib.parse import parse_qsl, quote, urlencode, urlsplit
@@ -31,11 +32,16 @@ _TURNED_AWAY = "Others edit items."
 
 
 class World(NamedTuple):
-    """The code that fills a program, its users with their roles, and values worth typing."""
+    """The code that fills a program, its users with their roles, and values worth typing.
+
+    Some users have `claims`, and `mailed` has the addresses to which no page links.
+    """
 
     seed: str
     users: dict[str, list[str]]
     hints: dict[str, list]
+    claims: Mapping[str, dict] = frozendict()
+    mailed: tuple[str, ...] = ()
 
 
 class Place(NamedTuple):
@@ -141,7 +147,9 @@ class Trial:
         }
 
     async def _log_in(self, user):
-        login = json.dumps({"user": user, "roles": self._project.world.users[user]})
+        world = self._project.world
+        claims = world.claims.get(user, {})
+        login = json.dumps({"user": user, "roles": world.users[user], "claims": claims})
         for twin in (self._forms, self._routes):
             assert (await twin.send(user, "POST", "/law/login", login)).status == 200
 
@@ -150,7 +158,7 @@ class Trial:
         paths = map(self._project.path_of, self._project.pages)
         starts = [path for path in paths if "{" not in path]
         for user in self._users:
-            addresses = list(starts)
+            addresses = [*starts, *self._project.world.mailed]
             for address in addresses:  # grows
                 shown = await self._visit(Place(user, address))
                 links = (link["href"] for link in shown.document.find_all("a"))

@@ -35,6 +35,7 @@ _ENVIRONMENT = {"SESSION_SECRET": _SECRET, "PAY_WEBHOOK_SECRET": f"whsec_{_SECRE
 _JSON = {"content-type": "application/json"}
 _TIME = re.compile(r"(\d{4}-\d\d-\d\d)T[\d:.]+Z")
 _RECENT_DAYS = 365
+_COOKIE_PATH = re.compile(r"; Path=([^;]*)")
 
 
 class ThreeNodes(NamedTuple):
@@ -92,15 +93,16 @@ class Twin:
 
     async def send(self, user, method, address, body="", headers=_JSON):
         jar = self._cookies.setdefault(user, {})
-        cookie = "; ".join(f"{name}={value}" for name, value in jar.items() if value)
+        cookie = "; ".join(pair for (_, path), pair in jar.items() if _is_sent(pair, path, address))
         named = {"host": "localhost", "origin": "http://localhost", "cookie": cookie, **headers}
         raw = {name.encode(): value.encode() for name, value in named.items() if value}
         request = Request(method, address, raw, body.encode())
         response = await respond(next(self._sites), request, False, "127.0.0.1")
         found = {name.lower(): value for name, value in response.headers}
         if "set-cookie" in found:
-            name, _, value = found["set-cookie"].partition(";")[0].partition("=")
-            jar[name] = value
+            pair = found["set-cookie"].partition(";")[0]
+            path = _COOKIE_PATH.search(found["set-cookie"])
+            jar[pair.partition("=")[0], path[1].removesuffix("/") if path else ""] = pair
         return Answer(response.status, found, (await whole_body(response)).decode())
 
     async def change(self, chance, *request):
@@ -119,6 +121,10 @@ class Twin:
         rows = (row for outbox in self._app.outboxes.values() for _, row in reader.scan(outbox))
         jobs = sorted(f"{job.handler}{job.args}" for job in (decode_job(x.value) for x in rows))
         return json.loads(_TIME.sub(_unless_recent, stored.body)) | {"jobs": jobs}
+
+
+def _is_sent(pair, path, address):
+    return bool(pair.partition("=")[2]) and f"{address.partition('?')[0]}/".startswith(f"{path}/")
 
 
 def _unless_recent(time):

@@ -41,6 +41,7 @@ STARTER = World(
     _HINTS,
 )
 
+_PURCHASES = {"unpaid": 81, "cart": 82, "offer": 83}
 SHOP = World(
     _ORGANISATIONS
     + """
@@ -61,8 +62,19 @@ SHOP = World(
         Payments.total_refunds(order)
     }
     Events.create_event(1, { slug: "draft", name: marked(50), starts: utc_now() + 30d })
+    let gig = Events.stored(1)
+    let seat = (products.values |> find(p => p.event == 1)) ?? fail(500, "no product")
+    Stock.edit_quota(seat.quotas[0], { size: 9 })
+    for id in [81, 82] {
+        Carts.store_new(Carts.with_wish(gig, Carts.empty_cart(gig, id), { product: seat.id }))
+    }
+    Orders.checkout(81, { email: "b@example.com", name: marked(60) })
+    let place = { id: 83, org: 1, event: 1, product: seat.id }
+    Waitlist.offer(gig, seat, { ...place, email: "w@example.com", joined: utc_now() })
+    let hash = sha256("mailed")
+    links.set(hash, { hash, org: 1, event: 1, purchase: 84, expires: gig.starts })
     """,
-    _USERS,
+    _USERS | {user: ["buyer"] for user in _PURCHASES},
     _HINTS
     | {
         "slug": ["gig-1", "opera", "circus", "fair"],
@@ -72,5 +84,8 @@ SHOP = World(
         "code": ["free-1", "free-2", "free-3"],
         "quotas": [[1], [1], [2], [1, 3]],
         "product": [None, 2, 4],
+        "secret": ["mailed"],
     },
+    claims={user: {"purchase": purchase, "event": 1} for user, purchase in _PURCHASES.items()},
+    mailed=tuple(f"/my/{purchase}" for purchase in _PURCHASES.values()),
 )
