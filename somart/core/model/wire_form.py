@@ -84,19 +84,19 @@ class WireForm:
         return variant.wire_name if options.tag else Variant("", variant.wire_name)
 
     def _converted(self, value: Value) -> Value:
-        kind, convert = type(value), self._converted
+        kind = type(value)
         if kind is dict:
             converted = value.copy()
             if _NESTED.isdisjoint(map(type, walked(value.values()))):
                 return converted
             for key, item in walked(value.items()):
                 if type(item) in _NESTED:
-                    converted[key] = convert(item)
+                    converted[key] = self._converted(item)
             return converted
         if kind is list:
             if _NESTED.isdisjoint(map(type, value)):
                 return value
-            return [convert(x) if type(x) in _NESTED else x for x in walked(value)]
+            return [self._converted(x) if type(x) in _NESTED else x for x in walked(value)]
         if kind is not Variant or (wire := self._names.get((value.type_name, value.name))) is None:
             return value
         if wire is _CONTENT:
@@ -105,7 +105,7 @@ class WireForm:
         if not (value.items or value.fields):
             return {options.tag: wire} if options.tag else wire
         layout = self._payloads.get((value.type_name, value.name), "")
-        content = convert(self.renamed(value.payload, layout))
+        content = self._converted(self.renamed(value.payload, layout))
         if value.items:
             content = list(content.values()) if value.items[1:] else content["0"]
         is_other = value.name == options.other  # it may hold the name that it was sent with
