@@ -67,7 +67,9 @@ class Contender:
 
 
 def without_ids(fields):
-    return {name: value for name, value in fields.items() if name not in ("id", "org", "author")}
+    """Drop what differs between services. Only the starter dates its notes."""
+    own = "id", "org", "author", "created", "edited"
+    return {name: value for name, value in fields.items() if name not in own}
 
 
 def start_peer(rig, style, words):

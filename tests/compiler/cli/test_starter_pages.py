@@ -53,6 +53,10 @@ def served(request, tmp_path_factory):
     expect.set_options(timeout=None)
 
 
+on_both_stores = pytest.mark.parametrize("served", ["embedded", "postgres"], indirect=True)
+"""Runs a test on one node in CI too. For the others, only `make soak` does."""
+
+
 @pytest.fixture
 def site(served):
     yield served
@@ -110,6 +114,7 @@ def test_every_page_is_accessible_and_fits_a_phone(site):
     assert {"Notes · Acme", "Members · Acme", "Log in · Notebook"} <= titles
 
 
+@on_both_stores
 def test_a_note_has_a_page_with_its_dates_and_history(ann, bob):
     org = new_org(ann)
     join(ann, org, bob)
@@ -118,12 +123,14 @@ def test_a_note_has_a_page_with_its_dates_and_history(ann, bob):
     press(ann, "Plan")
     press(ann, "Edit note")
     submit(ann, "Save", {"Text": "Second draft"})
-    expect(ann.locator("main > dl dt")).to_have_text(["Author", "Created", "Last changed", "Text"])
+    expect(ann.locator("main > dl dt")).to_have_text(["Author", "Created", "Last edited", "Text"])
     changed, created = ann.locator(".ui-history > li").all()
     expect(changed).to_contain_text(re.compile(f"{ANN}.*First draft → Second draft", re.DOTALL))
     expect(created).to_contain_text(BOB)
-    dates = [time.get_attribute("datetime") for time in ann.locator("time").all()]
-    assert dates[0] == dates[3] < dates[1] == dates[2]
+    (note,) = api(ann, "GET", f"{org}/notes")["items"]
+    dates = [time.get_attribute("datetime") for time in ann.locator("main > dl time").all()]
+    assert dates == [note["created"], note["edited"]]
+    assert note["created"] < note["edited"]
 
     press(ann, "Delete note")
     expect(ann.get_by_text("in its history for 90 days")).to_be_visible()
@@ -153,7 +160,7 @@ def test_a_user_chooses_a_language_and_a_zone(site):
     press(page, "Speichern")
     page.goto(new_org(page, "Plan"))
     press(page, "Plan")
-    expect(page.locator("h1")).to_have_text("Note: Plan")
+    expect(page.locator("h1")).to_have_text("Plan")
     expect(page.locator("time").first).to_contain_text("JST")
 
 
@@ -372,6 +379,7 @@ def test_a_reset_has_its_own_page_and_is_confirmed_by_mail(site):
     wait_until(lambda: site.mail(email, "Your password has changed"), "the user is told")
 
 
+@on_both_stores
 def test_the_support_page_cannot_store_an_address_that_locks_its_user_out(site, bob):
     olga = site.user(OLGA)
     olga.goto(f"/__soma/data#slot=Accounts.accounts&key={api(bob, 'GET', '/me')['id']}")

@@ -4,7 +4,6 @@
 # mypy: disable-error-code="misc"
 
 from ._somart import (
-    FAILURES,
     Cell,
     Lambda,
     PolicySpec,
@@ -179,6 +178,13 @@ class _NotesBase(Cell):
             "affinity": {"notes": "id"},
             "runs_as": "caller",
         },
+        "save_edit": {
+            "responses": ("422",),
+            "memory_only": True,
+            "inner": True,
+            "affinity": {"notes": "changed.id"},
+            "runs_as": "caller",
+        },
         "check_title": {"responses": ("422",), "inner": True, "changes": False},
         "delete_note": {
             "responses": ("404",),
@@ -217,23 +223,7 @@ class _NotesBase(Cell):
             "runs_as": "caller",
             "changes": False,
         },
-        "_replace_note_checks": {
-            "responses": ("404",),
-            "memory_only": True,
-            "inner": True,
-            "runs_as": "caller",
-            "tenant_scope": "leaves",
-            "changes": False,
-        },
         "_replace_note_opening": {
-            "responses": ("403", "404"),
-            "memory_only": True,
-            "inner": True,
-            "runs_as": "caller",
-            "tenant_scope": "leaves",
-            "changes": False,
-        },
-        "_replace_note_checks2": {
             "responses": ("404",),
             "memory_only": True,
             "inner": True,
@@ -242,7 +232,7 @@ class _NotesBase(Cell):
             "changes": False,
         },
         "_replace_note_opening2": {
-            "responses": ("403", "404"),
+            "responses": ("404",),
             "memory_only": True,
             "inner": True,
             "runs_as": "caller",
@@ -321,7 +311,7 @@ class _NotesBase(Cell):
         return std.as_query(rows).response(
             "notes.jsonl",
             builtin="stream_jsonl",
-            fields=("id", "org", "author", "title", "body", "author_email"),
+            fields=("id", "org", "author", "created", "edited", "title", "body", "author_email"),
         )
 
     def soma_query_erase_org_batch(self: Notes, org: Value) -> Value:
@@ -420,38 +410,16 @@ class _NotesBase(Cell):
             or await self.app.Orgs.is_admin(note["org"], ops.entry(caller, "user"))
         )
 
-    @handler("_replace_note_checks", "id: Int")
-    async def _replace_note_checks(self: Notes, id_: int) -> Value:
-        """on _replace_note_checks(id: Int) — main.cell"""
-        await self.show_note(id_)
-        return None
-
     @handler("_replace_note_opening", "id: Int")
     async def _replace_note_opening(self: Notes, id_: int) -> Value:
         """on _replace_note_opening(id: Int) — main.cell"""
-        try:
-            _replace_note_checks_outcome = ops.succeeded(await self._replace_note_checks(id_))
-        except FAILURES as _error:
-            _replace_note_checks_outcome = self.soma_caught(_error)
-        if _replace_note_checks_outcome.get("error") is not None:
-            raise ops.rejected(403, "This is not possible.")
-        return None
-
-    @handler("_replace_note_checks2", "id: Int")
-    async def _replace_note_checks2(self: Notes, id_: int) -> Value:
-        """on _replace_note_checks2(id: Int) — main.cell"""
         await self.show_note(id_)
         return None
 
     @handler("_replace_note_opening2", "id: Int")
     async def _replace_note_opening2(self: Notes, id_: int) -> Value:
         """on _replace_note_opening2(id: Int) — main.cell"""
-        try:
-            _replace_note_checks2_outcome = ops.succeeded(await self._replace_note_checks2(id_))
-        except FAILURES as _error:
-            _replace_note_checks2_outcome = self.soma_caught(_error)
-        if _replace_note_checks2_outcome.get("error") is not None:
-            raise ops.rejected(403, "This is not possible.")
+        await self.show_note(id_)
         return None
 
     @handler(
@@ -475,26 +443,7 @@ class _NotesBase(Cell):
             raise ops.rejected(404, "There is no such note.")
         return _note
 
-    def soma_straight__replace_note_checks(
-        self: Notes, soma_rows: std.Snapshot, id_: Value
-    ) -> Value:
-        self.soma_straight_show_note(soma_rows, id_)
-        return None
-
     def soma_straight__replace_note_opening(
-        self: Notes, soma_rows: std.Snapshot, id_: Value
-    ) -> Value:
-        try:
-            _replace_note_checks_outcome = ops.succeeded(
-                self.soma_straight__replace_note_checks(soma_rows, id_)
-            )
-        except FAILURES as _error:
-            _replace_note_checks_outcome = self.soma_caught(_error)
-        if _replace_note_checks_outcome.get("error") is not None:
-            raise ops.rejected(403, "This is not possible.")
-        return None
-
-    def soma_straight__replace_note_checks2(
         self: Notes, soma_rows: std.Snapshot, id_: Value
     ) -> Value:
         self.soma_straight_show_note(soma_rows, id_)
@@ -503,14 +452,7 @@ class _NotesBase(Cell):
     def soma_straight__replace_note_opening2(
         self: Notes, soma_rows: std.Snapshot, id_: Value
     ) -> Value:
-        try:
-            _replace_note_checks2_outcome = ops.succeeded(
-                self.soma_straight__replace_note_checks2(soma_rows, id_)
-            )
-        except FAILURES as _error:
-            _replace_note_checks2_outcome = self.soma_caught(_error)
-        if _replace_note_checks2_outcome.get("error") is not None:
-            raise ops.rejected(403, "This is not possible.")
+        self.soma_straight_show_note(soma_rows, id_)
         return None
 
     def soma_straight__policy_0_notes(
@@ -533,13 +475,11 @@ class _NotesBase(Cell):
         self: Notes, soma_keys: read_ahead.KeyCollector, id_: Value = None, draft: Value = None
     ) -> None:
         soma_keys.call(self.soma_keys_show_note, id_)
-        soma_keys.row(self.notes, id_)
 
     def soma_keys_edit_note(
         self: Notes, soma_keys: read_ahead.KeyCollector, id_: Value = None, edit: Value = None
     ) -> None:
         soma_keys.call(self.soma_keys_show_note, id_)
-        soma_keys.row(self.notes, id_)
 
     def soma_keys_delete_note(
         self: Notes, soma_keys: read_ahead.KeyCollector, id_: Value = None
@@ -577,17 +517,7 @@ class _NotesBase(Cell):
     ) -> None:
         soma_keys.call(self.app.Orgs.soma_keys_is_admin, note["org"], ops.entry(caller, "user"))
 
-    def soma_keys__replace_note_checks(
-        self: Notes, soma_keys: read_ahead.KeyCollector, id_: Value = None
-    ) -> None:
-        soma_keys.call(self.soma_keys_show_note, id_)
-
     def soma_keys__replace_note_opening(
-        self: Notes, soma_keys: read_ahead.KeyCollector, id_: Value = None
-    ) -> None:
-        soma_keys.call(self.soma_keys__replace_note_checks, id_)
-
-    def soma_keys__replace_note_checks2(
         self: Notes, soma_keys: read_ahead.KeyCollector, id_: Value = None
     ) -> None:
         soma_keys.call(self.soma_keys_show_note, id_)
@@ -595,7 +525,7 @@ class _NotesBase(Cell):
     def soma_keys__replace_note_opening2(
         self: Notes, soma_keys: read_ahead.KeyCollector, id_: Value = None
     ) -> None:
-        soma_keys.call(self.soma_keys__replace_note_checks2, id_)
+        soma_keys.call(self.soma_keys_show_note, id_)
 
     def soma_keys__policy_0_notes(
         self: Notes,

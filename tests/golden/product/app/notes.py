@@ -43,7 +43,13 @@ class Notes(_NotesBase):
         """on add_note(req: Request, org: Int, draft: Draft) — main.cell"""
         self.check_title(draft["title"])
         note: Value = std.merge(
-            {"id": await self.next_id_async(), "org": org, "author": ops.entry(req, "user")},
+            {
+                "id": await self.next_id_async(),
+                "org": org,
+                "author": ops.entry(req, "user"),
+                "created": std.utc_now(),
+                "edited": None,
+            },
             std.with_entries(draft),
         )
         await self.notes.insert(note["id"], self.app.codecs.checked(note, "notes", "Note"))
@@ -67,12 +73,10 @@ class Notes(_NotesBase):
     )
     async def replace_note(self, id_: int, draft: Draft) -> Note:
         """on replace_note(id: Int, draft: Draft) — main.cell"""
-        note: Value = std.merge(
-            std.with_entries(await self.show_note(id_)), std.with_entries(draft)
+        stored = await self.show_note(id_)
+        return await self.save_edit(
+            stored, ops.typed(std.merge(std.with_entries(stored), std.with_entries(draft)))
         )
-        self.check_title(note["title"])
-        await self.notes.set_checked(id_, note)
-        return ops.typed(note)
 
     @handler(
         "edit_note",
@@ -89,14 +93,27 @@ class Notes(_NotesBase):
             std.with_entries(stored),
             std.with_entries(_seen if (_seen := ops.entry(edit, "seen")) is not None else {}),
         )
-        if ops.ne(stored, expected):
+        if ops.ne(
+            self.app.codecs.without_nulls(stored, ("edited",)),
+            self.app.codecs.without_nulls(expected, ("edited",)),
+        ):
             raise ops.rejected(409, "Somebody else has changed this note.")
-        note: Value = std.merge(
-            std.with_entries(stored), std.with_entries(std.without(edit, "seen"))
+        return await self.save_edit(
+            stored,
+            ops.typed(
+                std.merge(std.with_entries(stored), std.with_entries(std.without(edit, "seen")))
+            ),
         )
-        self.check_title(note["title"])
-        await self.notes.set_checked(id_, note)
-        return ops.typed(note)
+
+    @handler("save_edit", "stored: Note", "changed: Note", returns="Note")
+    async def save_edit(self, stored: Note, changed: Note) -> Note:
+        """on save_edit(stored: Note, changed: Note) — main.cell"""
+        if ops.eq(changed, stored):
+            return stored
+        self.check_title(changed["title"])
+        note: Value = std.with_entries(changed, "edited", std.utc_now())
+        await self.notes.set_checked(note["id"], note)
+        return ops.typed(self.app.codecs.typed(note, "Note", "result of 'save_edit'"))
 
     @handler("check_title", "title: String")
     def check_title(self, title: str) -> Value:
