@@ -182,7 +182,7 @@ class _NotesBase(Cell):
             "responses": ("422",),
             "memory_only": True,
             "inner": True,
-            "affinity": {"notes": "changed.id"},
+            "affinity": {"notes": "id"},
             "runs_as": "caller",
         },
         "check_title": {"responses": ("422",), "inner": True, "changes": False},
@@ -475,11 +475,22 @@ class _NotesBase(Cell):
         self: Notes, soma_keys: read_ahead.KeyCollector, id_: Value = None, draft: Value = None
     ) -> None:
         soma_keys.call(self.soma_keys_show_note, id_)
+        soma_keys.call(self.soma_keys_save_edit, id_, None, None)
 
     def soma_keys_edit_note(
         self: Notes, soma_keys: read_ahead.KeyCollector, id_: Value = None, edit: Value = None
     ) -> None:
         soma_keys.call(self.soma_keys_show_note, id_)
+        soma_keys.call(self.soma_keys_save_edit, id_, None, None)
+
+    def soma_keys_save_edit(
+        self: Notes,
+        soma_keys: read_ahead.KeyCollector,
+        id_: Value = None,
+        stored: Value = None,
+        changed: Value = None,
+    ) -> None:
+        soma_keys.row(self.notes, id_)
 
     def soma_keys_delete_note(
         self: Notes, soma_keys: read_ahead.KeyCollector, id_: Value = None

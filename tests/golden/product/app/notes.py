@@ -75,7 +75,7 @@ class Notes(_NotesBase):
         """on replace_note(id: Int, draft: Draft) — main.cell"""
         stored = await self.show_note(id_)
         return await self.save_edit(
-            stored, ops.typed(std.merge(std.with_entries(stored), std.with_entries(draft)))
+            id_, stored, ops.typed(std.merge(std.with_entries(stored), std.with_entries(draft)))
         )
 
     @handler(
@@ -94,25 +94,26 @@ class Notes(_NotesBase):
             std.with_entries(_seen if (_seen := ops.entry(edit, "seen")) is not None else {}),
         )
         if ops.ne(
-            self.app.codecs.without_nulls(stored, ("edited",)),
-            self.app.codecs.without_nulls(expected, ("edited",)),
+            self.app.codecs.without_nulls(stored, ("created", "edited")),
+            self.app.codecs.without_nulls(expected, ("created", "edited")),
         ):
             raise ops.rejected(409, "Somebody else has changed this note.")
         return await self.save_edit(
+            id_,
             stored,
             ops.typed(
                 std.merge(std.with_entries(stored), std.with_entries(std.without(edit, "seen")))
             ),
         )
 
-    @handler("save_edit", "stored: Note", "changed: Note", returns="Note")
-    async def save_edit(self, stored: Note, changed: Note) -> Note:
-        """on save_edit(stored: Note, changed: Note) — main.cell"""
+    @handler("save_edit", "id: Int", "stored: Note", "changed: Note", returns="Note")
+    async def save_edit(self, id_: int, stored: Note, changed: Note) -> Note:
+        """on save_edit(id: Int, stored: Note, changed: Note) — main.cell"""
         if ops.eq(changed, stored):
             return stored
         self.check_title(changed["title"])
         note: Value = std.with_entries(changed, "edited", std.utc_now())
-        await self.notes.set_checked(note["id"], note)
+        await self.notes.set_checked(id_, note)
         return ops.typed(self.app.codecs.typed(note, "Note", "result of 'save_edit'"))
 
     @handler("check_title", "title: String")
