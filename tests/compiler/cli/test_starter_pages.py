@@ -129,7 +129,7 @@ def test_a_note_has_a_page_with_its_dates_and_history(ann, bob):
     expect(created).to_contain_text(BOB)
     (note,) = api(ann, "GET", f"{org}/notes")["items"]
     dates = [time.get_attribute("datetime") for time in ann.locator("main > dl time").all()]
-    assert dates == [note["created"], note["edited"]]
+    assert dates == [f"{note[name][:19]}+00:00" for name in ("created", "edited")]
     assert note["created"] < note["edited"]
 
     press(ann, "Delete note")
