@@ -25,9 +25,6 @@ META = "#raft.meta"
 TABLES = {LOG: True, CHANGES: True, META: False}
 """The Raft tables, and whether each has integer keys."""
 
-_BYTES_PER_WRITE = 32
-"""The size of a deletion in a log entry. No write is much smaller."""
-_WRITES_PER_MS = 10
 LARGE_ROW_BYTES = 1024 * 1024
 """The size in bytes above which a row may be slow to store."""
 
@@ -164,9 +161,3 @@ def write_snapshot(changes: Changes, log: RaftLog, before: int) -> None:
     changes[META, "snapshot"] = _row("snapshot", msgspec.msgpack.encode(snapshot))
     for index in range(before + 1, log.snapshot_index + 1):
         changes[LOG, index] = None
-
-
-def allowed_ms(changes: Changes) -> int:
-    """Return how long a busy node may take to store these rows, and to apply those of the log."""
-    log_bytes = sum(len(row[1]) for (name, _), row in changes.items() if name == LOG and row)
-    return (len(changes) + log_bytes // _BYTES_PER_WRITE) // _WRITES_PER_MS

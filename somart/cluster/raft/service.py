@@ -215,7 +215,7 @@ class ConsensusService:
         self._stored_term = raft.term
         self.stores_until = 0
         """The time until which this node is expected to be busy with a large write."""
-        self.patient_until = 0
+        self._patient_until = 0
         """The time until which no request times out, because it may queue behind a huge command."""
         self._last_stored = raft.log.last if stored is None else stored
         self._dirty = False  # whether entries were applied since the rows were last stored
@@ -350,7 +350,7 @@ class ConsensusService:
         self._sweep_at = now + self.config.sweep_ms
         if now < self.stores_until:  # a large write delays everyone, so extend the deadlines
             now -= (self.config.max_timeout_factor - 1) * self.config.timeout_ms
-        is_patient = self.now < self.patient_until
+        is_patient = self.now < self._patient_until
         for number, pending in list(self.pending.items()):
             if now >= pending.deadline and not is_patient:
                 del self.pending[number]
@@ -641,7 +641,7 @@ class ConsensusService:
                 before = self.state.revision
                 outcome = self.state.apply(command)
                 if self.state.revision > before:
-                    self._unflushed_changes.append(self.state.changes[-1])
+                    self._note_change(self.state.changes[-1])
                     if isinstance(command, Proposal) and command.events:
                         self._publish_events(entry, command)
                     if isinstance(command, Proposal) and self.urgent_tables:
@@ -649,6 +649,12 @@ class ConsensusService:
                 if isinstance(command, Proposal) and command.turn and outcome.rejection != REPEATED:
                     self._announce_turn(entry, command.id.node, command.turn)
                 self._complete_proposal(outcome)
+
+    def _note_change(self, change: RevisionChange) -> None:
+        self._unflushed_changes.append(change)
+        allowed_ms = 2 * len(change.keys) // self.config.rows_per_ms  # to apply and to store
+        if allowed_ms > self.config.timeout_ms:
+            self._patient_until = max(self._patient_until, self.now + allowed_ms)
 
     def _notify_all_if_urgent(self, proposal: Proposal) -> None:
         """If a proposal writes an urgent table, send all members the commit index at once."""

@@ -42,3 +42,5 @@ class ServiceConfig:
     """The maximum timeout, in multiples of `timeout_ms`. A command gets one, plus one for each
     `entry_bytes` of its size.
     """
+    rows_per_ms: int = 10
+    """The rate at which even a busy node applies and stores the rows of a large command."""

@@ -17,7 +17,7 @@ from ...core.protocols.wire.raft_messages import ServiceMessage
 from ...core.storage.rows import TableEntry
 from ..eventual.replicated_memory import ReplicatedStore
 from ..raft.keepalive import KEEPALIVE_ROWS
-from ..raft.log_storage import LOG, TABLES, allowed_ms, is_slow_write
+from ..raft.log_storage import LOG, TABLES, is_slow_write
 from ..raft.proposal import Command, Key, Row, TransactionId, TurnRequest
 from ..raft.replicated_state import RevisionChange
 from ..raft.service import ConsensusService, ProposalCallback, ReadCallback
@@ -35,8 +35,8 @@ KNOWN_TABLES = "kept"
 
 RETRY_STORE_MS = 1_000
 LONG_STORE_MS = 10_000
-"""How long a node keeps sending heartbeats during a large write, beyond its `allowed_ms`. The limit
-prevents a stalled disk from keeping a leader in office.
+"""How long a node keeps sending heartbeats during a large write, besides the time for its rows. The
+limit prevents a stalled disk from keeping a leader in office.
 """
 APPLY_MS = 5_000
 """The additional time for applying a large write."""
@@ -368,9 +368,9 @@ class RaftSequencer:
         """Queue a write of the service for the disk. `_stored` receives its outcome."""
         self._unstored = changes
         if self.service is not None and is_slow_write(changes):
-            done_by = self._clock.monotonic() + allowed_ms(changes)
-            self.service.patient_until = max(self.service.patient_until, done_by)
-            self._slow_write_until = self.service.stores_until = done_by + LONG_STORE_MS
+            allowed_ms = LONG_STORE_MS + len(changes) // self.service.config.rows_per_ms
+            self._slow_write_until = self._clock.monotonic() + allowed_ms
+            self.service.stores_until = self._slow_write_until
         if not self.stores:
             self._stored(stored=True)
             return

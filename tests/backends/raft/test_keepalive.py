@@ -8,7 +8,6 @@ import pytest
 
 from somart.cluster.raft.core import RaftConfig
 from somart.cluster.raft.errors import ConsensusFailure
-from somart.cluster.raft.log_storage import allowed_ms
 from somart.cluster.raft.proposal import Proposal, TransactionId
 from somart.cluster.raft.replicated_state import CommandOutcome
 from somart.cluster.raft.service import ProposalTooLarge, ServiceConfig
@@ -50,18 +49,25 @@ def test_a_slow_proposal_is_appended_once(where: str) -> None:
     assert len(large) == 1
 
 
-def test_requests_outwait_a_huge_write_and_no_longer() -> None:
-    world = World(("a", "b", "c"), 1, CONFIG)
+@pytest.mark.parametrize(("rows", "size", "seconds"), [(10_000, 0, 20), (1, 40_000, 4.5)])
+def test_requests_get_more_time_only_behind_many_rows(rows, size, seconds) -> None:
+    world = World(("a", "b", "c"), 1, ServiceConfig(rows_per_ms=1))
     world.until(lambda: world.leader() is not None)
-    leader = world.leader()
+    leader, outcomes = world.leader(), []
+    writes = tuple(("t", str(key), ("x" * size, "string", 0, 0)) for key in range(rows))
+    leader.service.propose(
+        lambda given, oldest: Proposal(given, oldest, 0, (), (), (), writes),
+        outcomes.append,
+        world.now,
+    )
+    leader.drive()
+    world.until(lambda: bool(outcomes))
     world.isolate(leader.name)
-    deletions = dict.fromkeys(("t", str(key)) for key in range(300_000))
-    leader.service.patient_until = world.now + allowed_ms(deletions)
     answers = propose(world, leader.name, 5)
     leader.service.read(answers.append, world.now)
-    world.run(25_000)
+    world.run(int(seconds * 1_000) - 500)
     assert answers == []
-    world.run(10_000)
+    world.run(1_000)
     assert [type(answer) for answer in answers] == [ConsensusFailure, ConsensusFailure]
 
 

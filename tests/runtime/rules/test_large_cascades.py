@@ -261,7 +261,6 @@ def test_three_nodes_apply_a_cascade_that_no_other_tenant_conflicts_with(tmp_pat
                 patch.setattr(PendingTransaction, "encode_reads", recording)
                 await first("close", 10)
             assert "Shop.usage" not in whole_tables
-            assert nodes[0].member.engine.log.service.patient_until > 0
             for shop in first, *others:
                 assert await shop("contents") == [[3], 3, 1]
 
