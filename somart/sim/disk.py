@@ -79,8 +79,9 @@ class SimulatedRows:
     def over(self, now: int, most: int) -> list[Key]:
         return [key for end, key in sorted(self._expiries()) if end <= now][:most]
 
-    def count_expired(self, now: int) -> int:
-        return sum(end <= now and not is_reserved_key(key) for end, key in self._expiries())
+    def count_expired(self, now: int, without: Collection[Key]) -> int:
+        expired = (key for end, key in self._expiries() if end <= now)
+        return sum(not is_reserved_key(key) and key not in without for key in expired)
 
     def next_expiry(self, now: int) -> int:
         return min((end for end, _ in self._expiries() if end > now), default=0)

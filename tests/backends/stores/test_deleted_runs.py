@@ -7,6 +7,7 @@ from random import Random
 import apsw
 import pytest
 
+from somart.core.backends.sqlite.database import Database
 from somart.core.backends.sqlite.engine import LocalCommit, StandaloneEngine
 from somart.core.backends.sqlite.long_write import LongWrite
 from somart.core.base import limits
@@ -17,6 +18,7 @@ from somart.core.storage.indexes import FIRST, Index, flags_of, index_of
 from somart.core.storage.rows import TableEntry
 from somart.core.storage.table_writes import TableWrites
 from tests.backends.postgres.shop_nodes import counted
+from tests.backends.stores.failing_disks import broken, failing_disk, healthy
 from tests.support.waiting import WAIT_SECONDS
 
 TENANT_FIRST = [index_of(".org:Int"), index_of(".org:Int, .rank:Int desc")]
@@ -27,9 +29,11 @@ CACHES = {"memory": limits.CACHE_BYTES, "disk": 0}
 class IndexedTable:
     """An engine with one indexed table."""
 
-    def __init__(self, folder, cache, indexes):
-        self.engine = StandaloneEngine(folder, cache=cache)
-        self.table = self.engine.table("rows", SlotRules(persistent=True))
+    def __init__(self, folder, cache, indexes, ttl=None):
+        self.now = 1
+        self.engine = StandaloneEngine(folder, cache=cache, clock=lambda: self.now)
+        self.earlier_table = self.engine.table("earlier", SlotRules(persistent=True))
+        self.table = self.engine.table("rows", SlotRules(persistent=True, ttl=ttl))
         self.engine.index(self.table, indexes)
         self.engine.open()
         self.table.ready()
@@ -40,11 +44,11 @@ class IndexedTable:
         while self.engine.index_some():
             pass
 
-    def commit(self, changes):
+    def commit(self, changes, expires=0, table=None):
         writes = TableWrites()
         for key, value in changes.items():
-            writes.put(key, None if value is None else TableEntry(value))
-        return self.engine.commit(LocalCommit(self.engine.hints(), {self.table: writes}))
+            writes.put(key, None if value is None else TableEntry(value, 0, expires))
+        return self.engine.commit(LocalCommit(self.engine.hints(), {table or self.table: writes}))
 
     def assert_has(self, rows):
         assert self.table.visible() == len(rows)
@@ -90,11 +94,11 @@ def at_each_pause(monkeypatch, read):
 
     def pause_for_read(long_write):
         if long_write.is_running:
-            long_write.read_lock.release()
+            long_write._between_steps.release()
             try:
                 read()
             finally:
-                long_write.read_lock.acquire()
+                long_write._between_steps.acquire()
         pause(long_write)
 
     monkeypatch.setattr(LongWrite, "pause", pause_for_read)
@@ -248,3 +252,61 @@ def test_the_indexes_stay_valid_until_another_program_writes(tmp_path, on_disk, 
     indexed = IndexedTable(tmp_path, 0, TENANT_FIRST + OTHERS)
     indexed.assert_has(remaining)
     indexed.engine.close()
+
+
+def test_expired_rows_do_not_count_while_their_keys_are_written(tmp_path, monkeypatch):
+    monkeypatch.setattr(limits, "ENDED_AT_ONCE", 5)
+    indexed = IndexedTable(tmp_path, 0, [], ttl=10)
+    keys = [f"é\0{number}" for number in range(200)]
+    indexed.commit(dict.fromkeys(keys, 1), expires=11)
+    indexed.engine.flush()
+    indexed.now = 20
+    indexed.table.expire(indexed.now)
+    assert indexed.table.has_expiry_backlog
+    indexed.commit(dict.fromkeys(keys[100:], 2), expires=30)
+    counts, statements = [indexed.table.visible()], counted(monkeypatch, Database, "select")
+    at_each_pause(monkeypatch, lambda: counts.append(indexed.table.visible()))
+    indexed.engine.flush()
+    assert set(counts) == {100}
+    # Between two statements, the writer could take another step.
+    assert len(statements) == len(counts) - 1 > 10
+    indexed.engine.close()
+
+
+def test_a_read_writes_no_page_of_a_long_write(tmp_path, monkeypatch):
+    monkeypatch.setattr(limits, "DATABASE_CACHE_KIB", 64)
+    with failing_disk() as disk:
+        indexed, writes_of_reads = IndexedTable(tmp_path, 0, []), []
+        indexed.commit({f"old {number}": "x" * 3_000 for number in range(60)})
+        indexed.engine.flush()
+
+        def read_all():
+            disk.fault = lambda *write: writes_of_reads.append(write)
+            assert len(indexed.table.items()) == 120
+            disk.fault = healthy
+
+        at_each_pause(monkeypatch, read_all)
+        indexed.commit({f"new {number}": "x" * 3_000 for number in range(60)})
+        indexed.engine.flush()
+        indexed.engine.close()
+    assert writes_of_reads == []
+
+
+def test_a_damaged_table_does_not_keep_a_failed_commit_visible_in_another(tmp_path):
+    with failing_disk() as disk:
+        indexed = IndexedTable(tmp_path, 0, [])
+        engine, damaged = indexed.engine, indexed.earlier_table
+        damaged.ready()
+        for table in damaged, indexed.table:
+            indexed.commit(dict.fromkeys(map(str, range(300)), 1), table=table)
+        engine.flush()
+        assert (damaged.resident, indexed.table.resident) == (False, False)
+        engine.database.mark_damaged(damaged, "a page is unreadable")
+        disk.fault = lambda *_: broken()
+        with pytest.raises(SomaError, match="cannot write"):
+            engine.flush(indexed.commit({"lost": 1}))
+        disk.fault = healthy
+        assert (indexed.table.visible(), indexed.table.entry("lost")) == (300, None)
+        with pytest.raises(SomaError, match="damaged"):
+            damaged.visible()
+        engine.close()

@@ -428,9 +428,11 @@ class Database:
     def lock_for_read(self, is_overlaid: bool) -> threading.Lock:
         """Acquire and return the lock for a read. See `SqlFile.select`."""
         while True:
-            lock = self.long_write.read_lock if is_overlaid else self._lock
-            if lock.acquire(True, limits.READ_WAIT_SECONDS):
-                return lock
+            if is_overlaid:
+                if lock := self.long_write.lock_for_read(limits.READ_WAIT_SECONDS):
+                    return lock
+            elif self._lock.acquire(True, limits.READ_WAIT_SECONDS):
+                return self._lock
             self.on_wait()
 
     def _select(self, table: Table, sql: str | CheckedSelect, args: Sequence[Any]) -> list[Any]:

@@ -6,7 +6,8 @@ recreates the table, the triggers are lost and the rows are recounted. Tables wh
 get an index on the expiry time.
 """
 
-from collections.abc import Callable, Sequence
+import json
+from collections.abc import Callable, Collection, Sequence
 from contextlib import suppress
 from functools import lru_cache
 from typing import Any, Protocol
@@ -221,13 +222,13 @@ class SqlRows:
         )
         return [key for (key,) in self._run(sql, (now, most))] if self._ends else []
 
-    def count_expired(self, now: int) -> int:
-        """See `RowStore`."""
+    def count_expired(self, now: int, without: Collection[Key]) -> int:
+        """See `RowStore`. It is one statement, because another thread may be writing those keys."""
         sql = (
             f'SELECT count(*) FROM "{self.name}" WHERE expires > 0 AND expires <= ? '
-            f"AND NOT ({_RESERVED.format('key')})"
+            f"AND NOT ({_RESERVED.format('key')}) AND key NOT IN (SELECT value FROM json_each(?))"
         )
-        return self._value(sql, 0, now) if self._ends else 0
+        return self._value(sql, 0, now, json.dumps(list(without))) if self._ends else 0
 
     def next_expiry(self, now: int) -> int:
         """See `RowStore`."""

@@ -10,7 +10,8 @@ collisions.
 """
 
 from collections import OrderedDict
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
+from contextlib import suppress
 from itertools import compress
 from operator import attrgetter, itemgetter
 from typing import Any, NamedTuple, Protocol
@@ -89,8 +90,8 @@ class RowStore(Protocol):
     def over(self, now: int, most: int) -> list[Key]:
         """Return the keys of up to `most` expired entries, earliest expiry first."""
 
-    def count_expired(self, now: int) -> int:
-        """Return the number of expired entries."""
+    def count_expired(self, now: int, without: Collection[Key]) -> int:
+        """Return the number of expired entries, except those of some keys."""
 
     def next_expiry(self, now: int) -> int:
         """Return the first expiry time after `now`, or 0 if there is none."""
@@ -169,7 +170,7 @@ class DiskTable:
         """Whether expired entries remain to be deleted."""
         self._number, self._reserved = stored if numbers is None else numbers
         """The counts of visible keys (including undeleted expired ones) and of reserved keys."""
-        self._closed = False
+        self._needs_recount = self._closed = False
         self.cached = len(entries) * size
         cache.large[name] = self
         cache.add_size(self, self.cached)
@@ -240,18 +241,11 @@ class DiskTable:
 
     def visible(self) -> int:
         """See `Table.visible`."""
+        if self._needs_recount:
+            self._recount()
         if not self.has_expiry_backlog:
             return self._number
-        left = self._rows.count_expired(self.now)
-        return (
-            self._number
-            - left
-            + sum(
-                _is_expired(self._rows.read(key), self.now)
-                for key in self._unstored
-                if not is_reserved_key(key)
-            )
-        )
+        return self._number - self._rows.count_expired(self.now, self._unstored)
 
     def total(self) -> int:
         """See `Table.total`."""
@@ -422,8 +416,14 @@ class DiskTable:
         self._listed.clear()
         self._missing = None
         self._stamps = [revision] * _BUCKETS
+        self._needs_recount = True
+        with suppress(SomaError):  # it is damaged, but the other tables must still be rolled back
+            self._recount()
+
+    def _recount(self) -> None:
         self._number, self._reserved = self._rows.count()
         self._ends = self._earliest_expiry(0)
+        self._needs_recount = False
 
     # --- row cache --------------------------------------------------------------------------------
 
