@@ -224,10 +224,11 @@ class SqlRows:
 
     def count_expired(self, now: int, without: Collection[Key]) -> int:
         """See `RowStore`. It is one statement, because another thread may be writing those keys."""
-        sql = (
-            f'SELECT count(*) FROM "{self.name}" WHERE expires > 0 AND expires <= ? '
-            f"AND NOT ({_RESERVED.format('key')}) AND key NOT IN (SELECT value FROM json_each(?))"
-        )
+        is_expired = f"expires > 0 AND expires <= ?1 AND NOT ({_RESERVED.format('key')})"
+        excluded = f'(SELECT value AS wanted FROM json_each(?2)) CROSS JOIN "{self.name}"'
+        sql = f"""
+            SELECT (SELECT count(*) FROM "{self.name}" WHERE {is_expired})
+                - (SELECT count(*) FROM {excluded} ON key = wanted WHERE {is_expired})"""
         return self._value(sql, 0, now, json.dumps(list(without))) if self._ends else 0
 
     def next_expiry(self, now: int) -> int:
