@@ -1,7 +1,7 @@
 """What the pages of one cell share, and the code that their lowering adds to the program."""
 
 from collections.abc import Callable, Iterable, Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from dataclasses import dataclass, field, replace
 from itertools import chain, count
 
@@ -11,8 +11,9 @@ from ..frontend.catalogue.builtins import BUILTINS, Effect
 from ..frontend.declarations.cell_guards import FRAME
 from ..frontend.declarations.tenant_roles import tenant_declarations
 from ..frontend.diagnostics import Diagnostic
-from ..frontend.program import Program, handlers_of
+from ..frontend.program import Program, handlers_of, sections
 from ..frontend.source import Span
+from ..resolve.annotations.routes import LOGIN_PAGE
 from ..resolve.code.bodies import handler_body
 from ..resolve.code.effects import effects_of
 from ..resolve.data_flow.rule_reads import is_range
@@ -137,3 +138,15 @@ class CellPages:
                 raise InvalidPage(message, page, f"add `{{{param.name}}}` to the page's path")
         args = (request if param.name in requests else param.name for param in handler.params)
         return placed(s.call(f"{owner.name}.{handler.name}", *args), note.span)
+
+    def login_frame(self, request: str) -> n.Expr | None:
+        """Return the call of the login page's frame, if another cell has it and lets us call it."""
+        for cell in self.program.cells:
+            logins = [page for page in sections(cell, n.Page) if LOGIN_PAGE in page.annotations]
+            if not logins or cell.name == self.cell.name:
+                continue
+            with suppress(InvalidPage):  # the frame takes more than the request
+                call = CellPages(self.output, cell, self._library).frame(logins[0], request, {})
+                if isinstance(call, n.Call) and "._" not in call.name:
+                    return call
+        return None

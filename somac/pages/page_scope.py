@@ -152,7 +152,11 @@ class PageScope:
         """Add the page that shows a rejection, and return the annotation that names it."""
         ui = self.pages.ui
         params = [plain_param(param) for param in self.params if param not in self.queried]
-        frame = s.binary(s.field(n.Try(self.frame), "value"), "??", s.map_of({}))
+        frame: n.Expr = s.map_of({})
+        # A frame that rejects an outsider cannot tell the product's name or the user's language.
+        for call in (self.pages.login_frame(self.request), self.frame):
+            if call is not None:
+                frame = s.binary(s.field(n.Try(call), "value"), "??", frame)
         lines: s.Lines = [
             s.let(VIEW, ui("view", self.request, frame)),
             s.do(ui("error_page", VIEW, "error", self.address())),

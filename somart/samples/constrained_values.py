@@ -5,9 +5,9 @@ from decimal import Decimal
 from random import Random
 
 from ..core.model.stored_types import TypeName
-from ..core.validation.pattern_examples import random_match
 from ..core.values import Value
 from ..core.values.media_types import accepted_example
+from .pattern_matches import random_match
 
 
 def constrained_scalar(rng: Random, declared: TypeName) -> Value:

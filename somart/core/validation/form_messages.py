@@ -10,12 +10,11 @@ from typing import Literal, NamedTuple
 from ..values import Value
 from ..values.number_notation import NumberNotation
 from .browser_controls import constrained, is_readable, item_type
-from .constraints import ConstrainedType, size_limit, unconstrained
+from .constraints import size_limit, unconstrained
 from .declared_types import IntType, ListType, Type, is_binary
 from .forms import DISCARDED, read_field
 from .mismatch import TypeMismatch
 from .sum_types import SumType
-lazy from .pattern_examples import example_of
 
 
 class Segment(NamedTuple):
@@ -66,6 +65,7 @@ _BY_CONSTRAINT = {
     "le": "Enter {} or less.",
     "lt": "Enter less than {}.",
     "email": "Enter a valid e-mail address.",
+    "pattern": "Use the required format.",
     "time_zone": "Choose one of the options.",
 }
 _PLACES = {
@@ -134,20 +134,12 @@ def unmet_constraint(kind: Type, value: Value) -> FormError | None:
             return FormError(name, f"Choose a file of the type {json.loads(argument)}.")
         if name == "places":
             return _places_error(argument)
-        if name == "pattern":
-            return _pattern_error(rules, json.loads(argument))
         if name not in _LENGTHS:
             return FormError(name, _BY_CONSTRAINT[name].format(argument))
         verb, unit = _UNITS.get(kind.base.name, ("Choose", "item"))
         units = unit if argument == "1" else f"{unit}s"
         return FormError(name, f"{verb} {_LENGTHS[name]} {argument} {units}.")
     return None
-
-
-def _pattern_error(rules: ConstrainedType, pattern: str) -> FormError:
-    if example := example_of(rules):
-        return FormError("pattern", f'Use the required format, such as "{example}".')
-    return FormError("pattern", f'Use the format of the regular expression "{pattern}".')
 
 
 def skipped_time_error(zone: str) -> FormError:

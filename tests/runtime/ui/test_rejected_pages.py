@@ -125,13 +125,12 @@ def test_controls_suit_their_fields(ann):
     ("language", "message"),
     [("en", "This time does not exist in Europe/Berlin"), ("de", "gibt es in Europe/Berlin nicht")],
 )
-def test_a_format_has_an_example_and_a_skipped_time_its_zone(ann, language, message):
+def test_a_format_invents_no_example_and_a_skipped_time_has_its_zone(ann, language, message):
     ann.cookies["language"] = language
     page = send(ann.get("/-/edit?row_id=1"), {"code": "x", "starts": "2027-03-28T02:30"})
     assert message in page.errors["starts"]
-    example = page.errors["code"][-10:-2]
-    send(page, {"code": example, "starts": ""})
-    assert stored(ann)[0]["code"] == example
+    formats = {"en": "Use the required format.", "de": "Verwenden Sie das geforderte Format."}
+    assert page.errors["code"] == formats[language]
 
 
 @pytest.mark.parametrize(

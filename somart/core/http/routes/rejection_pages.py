@@ -28,7 +28,6 @@ _PAGE = """<!doctype html>
 <meta name="color-scheme" content="light dark">
 <title>{message}</title>
 <link rel="stylesheet" href="{root}/_ui/ui.css">
-<header class="ui-header"><a class="ui-brand" href="{root}/">{site}</a></header>
 <main class="ui-rejection">
 <h1>{message}</h1>
 {content}
@@ -151,7 +150,6 @@ def error_page(
 ) -> Response:
     """Return the page for an error. With the address of the `login` page, it can send again."""
     word, root = wording.word, request.root
-    site = request.headers.get(b"host", b"")[:_LONGEST_HEADER].decode("latin-1")
     content = [] if submission.is_complete else [f"<p>{word(_WITHHELD)}</p>"]
     if hint:
         content.append(f"<p>{word(hint)}</p>")
@@ -172,15 +170,11 @@ def error_page(
             shown = word(entry.choice) if entry.choice else _lines(entry.text)
             content.append(f"<dt>{' › '.join(map(word, entry.labels))}</dt><dd>{shown}</dd>")
         content.append("</dl>")
-    if not login:
-        content.append(
-            f'<a class="ui-button" href="{escaped(root)}/">{word("To the start page")}</a>'
-        )
+    content.append(f'<a class="ui-button" href="{escaped(root)}/">{word("To the start page")}</a>')
     page = _PAGE.format(
         language=escaped(wording.language),
         message=word(message),
         root=escaped(root),
-        site=escaped(site) or word("To the start page"),
         content="\n".join(content),
     )
     return Response(200, page.encode("utf-8", "replace"), HTML_TYPE, _HEADERS)

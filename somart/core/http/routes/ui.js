@@ -263,20 +263,24 @@
     for (const input of all("[type=hidden]", form)) {
       if (names.includes(input.name) && values.get(input.name)) input.value = values.get(input.name);
     }
-    if (names.some(name => values.has(name))) checkFragment(form, values).catch(() => {});
+    checkFragment(form, names, values).catch(() => {});
   }
 
-  /** Show at once that a link is used up. If this fails, the form's own route still tells. */
-  async function checkFragment(form, values) {
+  /** Show at once that a link is missing or used up. If this fails, the form's own route still tells. */
+  async function checkFragment(form, names, values) {
     const alert = document.querySelector("[data-check]");
     if (!alert || has(form, ".ui-errors")) return;
+    const show = problem => {
+      alert.textContent = problem;
+      alert.hidden = !problem;
+      own(form).hidden = Boolean(problem);
+    };
+    if (!names.every(name => values.get(name))) return show(own(form).dataset.unlinked);
     const body = JSON.stringify(Object.fromEntries(values));
     const headers = { "Content-Type": "application/json", Accept: "application/json" };
     const response = await fetch(alert.dataset.check, { method: "POST", headers, body });
     const isRejected = response.status >= 400 && response.status < 500 && ![422, 429].includes(response.status);
-    alert.textContent = isRejected ? (await response.json()).error : "";
-    alert.hidden = !isRejected;
-    own(form).hidden = isRejected;
+    show(isRejected ? (await response.json()).error : "");
   }
 
   // A redirect keeps the fragment, so a mailed link survives the login that it leads to.
