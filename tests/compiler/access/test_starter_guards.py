@@ -13,11 +13,11 @@ pytestmark = [pytest.mark.slow, pytest.mark.soak]
 STARTER = STARTERS / "product"
 REMOVALS = {
     r'(policy "[^{]+)\{[^}]+\}': r"\1{ true }",
-    r"(?s)\brequire (.+?)\s+else \d+ \"[^\"]+\"( at \w+)?": r"let _ = \1",
+    r"(?s)\brequire (.+?)\s+else \d+ (\"[^\"]+\"|\w+(\(\w+\))?)( at \w+)?": r"let _ = \1",
     r"(?m)^ +(emit |sign_out\(|revoke_access\(|\w+_(hashes|changes)\.delete\().+": "",
     r"(?<!on )withdraw_invitations\(.+?\)": "print(org)",
     r"reauthenticate\(req.user, \w+\)": "account_of(req.user)",
-    r"check_link\(email, token\)|check_title\(\w+\.title\)": "",
+    r"check_(email_)?link\(req, email, token\)|check_title\(\w+\.title\)|check_name\(name\)": "",
     r"checked_hash\(password\)": "hash_password(password)",
     r"owned_org\(org, [\w.]+\)": "visible_org(org)",
     r"tenant\(org\),\s+": "",

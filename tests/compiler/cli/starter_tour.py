@@ -68,6 +68,9 @@ def _entry(site):
     page.goto(link)
     page.get_by_role("alert").wait_for()
     yield "password-used-link", page
+    page.goto("/")
+    page.goto("/password")
+    yield "password-without-link", page
 
 
 def _notes(ann, bob, org):

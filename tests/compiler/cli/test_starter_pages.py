@@ -123,7 +123,8 @@ def test_a_note_has_a_page_with_its_dates_and_history(ann, bob):
     press(ann, "Plan")
     press(ann, "Edit note")
     submit(ann, "Save", {"Text": "Second draft"})
-    expect(ann.locator("main > dl dt")).to_have_text(["Author", "Created", "Last edited", "Text"])
+    labels = ["Author", "Created", "Last edit by a member", "Text"]
+    expect(ann.locator("main > dl dt")).to_have_text(labels)
     changed, created = ann.locator(".ui-history > li").all()
     expect(changed).to_contain_text(re.compile(f"{ANN}.*First draft → Second draft", re.DOTALL))
     expect(created).to_contain_text(BOB)
@@ -133,7 +134,7 @@ def test_a_note_has_a_page_with_its_dates_and_history(ann, bob):
     assert note["created"] < note["edited"]
 
     press(ann, "Delete note")
-    expect(ann.get_by_text("in its history for 90 days")).to_be_visible()
+    expect(ann.locator(".ui-form p")).to_have_text([re.compile("restore this note for 90 days")])
     press(ann, "Delete note")
     expect(ann.get_by_role("status")).to_have_text("Deleted.")
     assert stored(ann, org) == []
@@ -340,13 +341,16 @@ def test_a_membership_ends_after_a_confirmation_and_its_user_is_told(ann, bob):
     start_note(bob, org)
     ann.goto(f"{org}/members")
     press(ann, "Remove")
+    expect(ann.get_by_text("invitations that they have sent are withdrawn")).to_be_visible()
     assert len(api(ann, "GET", org)["members"]) == 2
     press(ann, "Remove")
 
     press(bob, "Save")
     expect(bob.locator("h1")).to_contain_text("You are not a member")
     expect(bob.get_by_text("An hour of work")).to_be_visible()
+    expect(bob.locator("body")).not_to_contain_text("localhost")
     bob.goto(org)
+    expect(bob.locator(".ui-brand")).to_have_text("Notebook")
     expect(bob.get_by_role("alert")).to_contain_text("You are not a member")
 
 
@@ -358,10 +362,24 @@ def test_a_used_link_fails_before_the_password_is_typed(site):
     expect_error(page, "New password", "too common")
     submit(page, "Save", {"New password": PASSWORD})
     expect(page.locator("h1")).to_have_text("Your organisations")
+    page.goto("/password")  # as after Back
+    expect(page.get_by_role("alert")).to_contain_text("only with the whole link")
+    expect(field(page, "Token")).to_be_hidden()
     page.goto(link)
-    expect(page.get_by_role("alert")).to_have_text("The link is used up or has expired.")
+    expect(page.get_by_role("alert")).to_contain_text("This link is not valid.")
     expect(field(page, "New password")).to_be_hidden()
     assert not any(link.partition("token=")[2] in target for target in site.balancer.targets)
+
+
+def test_a_new_address_is_offered_only_if_it_can_be_confirmed(site, bob):
+    page, links = site.user("finn@example.com"), []
+    for email in "first@example.com", BOB:
+        api(page, "POST", "/me/email-links", email=email, password=PASSWORD)
+        links.append(site.confirmation_link(page, email))
+    for link, problem in zip(links, ["Only the newest link works", "has an account"], strict=True):
+        page.goto(link)
+        expect(page.get_by_role("alert")).to_contain_text(problem)
+        expect(page.get_by_text(BOB)).to_be_hidden()
 
 
 def test_a_reset_has_its_own_page_and_is_confirmed_by_mail(site):
@@ -428,7 +446,7 @@ def change_address_on_another_device(site, eve):
     eva.goto(site.confirmation_link(eve, EVA))
     submit(eva, "Log in", {ADDRESS: EVE, "Password": "a guess"})
     submit(eva, "Log in", {"Password": PASSWORD})
-    expect(eva.get_by_text(f"You will log in with {EVA}.")).to_be_visible()
+    expect(eva.get_by_text(f"log in with {EVA} from now on?")).to_be_visible()
     press(eva, "Confirm")
     expect(eva.locator("dd").first).to_have_text(EVA)
     wait_until(lambda: site.mail(EVE, EVA), "the old address is told")
@@ -438,8 +456,10 @@ def change_address_on_another_device(site, eve):
 def export_and_delete(owner):
     press(owner, "Settings")
     assert json.loads(downloaded(owner, "Export notes"))["title"] == "Corrected"
+    submit(owner, "Rename", {"Name": "Tea Ltd & Co"})
+    expect(owner.locator(".ui-brand")).to_have_text("Tea Ltd & Co")
     press(owner, "Delete organisation")
-    expect(owner.get_by_text("Tea Ltd and all its notes will be deleted")).to_be_visible()
+    expect(owner.get_by_text("Tea Ltd & Co and all its notes will be deleted")).to_be_visible()
     expect(owner.locator(".ui-form p").first).to_contain_text(
         re.compile("90 days.*invitations.*7 days")
     )

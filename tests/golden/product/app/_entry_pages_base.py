@@ -262,7 +262,14 @@ class _EntryPagesBase(Cell):
         _view = self.app.Ui.view(_req, await self.entry_frame(_req))
         _title: str = "Login page"
         _parts: list[Value] = []
-        _title = "Log in with your old address" if ops.eq(back, "/email") else "Log in"
+        view = _view
+        _title = "Log in"
+        if ops.eq(back, "/email"):
+            _parts = _parts + [
+                self.app.Ui.text(
+                    view, "Until you have confirmed your new address, log in with the old one."
+                )
+            ]
         _login_form: Value = std.typed_new_form(None, "FormOfLoginInput", _view["zone"])
         _parts = _parts + [
             self.app.Ui.form(
@@ -308,7 +315,10 @@ class _EntryPagesBase(Cell):
         view = _view
         _title = "Create your account"
         _parts = _parts + [
-            self.app.Ui.text(view, "We mail you a link, with which you choose your password.")
+            self.app.Ui.text(
+                view,
+                "We mail you a link, with which you choose your password. If the address has an account, the link resets its password.",
+            )
         ]
         _request_link_form: Value = std.typed_new_form(
             None, "FormOfRequestLinkInput", _view["zone"]
@@ -333,7 +343,8 @@ class _EntryPagesBase(Cell):
                     [
                         (
                             self.app.Ui.notice(
-                                _view, "A link is on its way to you. It works for 30 minutes."
+                                _view,
+                                "A link is on its way to you. Only the newest link works, once, and for at most 30 minutes.",
                             )
                             if ops.eq(_view["done"], "request_link")
                             else None
@@ -385,7 +396,8 @@ class _EntryPagesBase(Cell):
                     [
                         (
                             self.app.Ui.notice(
-                                _view, "A link is on its way to you. It works for 30 minutes."
+                                _view,
+                                "A link is on its way to you. Only the newest link works, once, and for at most 30 minutes.",
                             )
                             if ops.eq(_view["done"], "request_link")
                             else None
@@ -481,7 +493,7 @@ class _EntryPagesBase(Cell):
         )
         return self.app.Ui.page(
             _view,
-            "Log in with your old address" if ops.eq(back, "/email") else "Log in",
+            "Log in",
             ops.typed(
                 [
                     self.app.Ui.form(
@@ -864,7 +876,14 @@ class _EntryPagesBase(Cell):
         _view = self.app.Ui.view(_req, self.soma_straight_entry_frame(soma_rows, _req))
         _title: str = "Login page"
         _parts: list[Value] = []
-        _title = "Log in with your old address" if ops.eq(back, "/email") else "Log in"
+        view = _view
+        _title = "Log in"
+        if ops.eq(back, "/email"):
+            _parts = _parts + [
+                self.app.Ui.text(
+                    view, "Until you have confirmed your new address, log in with the old one."
+                )
+            ]
         _login_form: Value = std.typed_new_form(None, "FormOfLoginInput", _view["zone"])
         _parts = _parts + [
             self.app.Ui.form(
@@ -908,7 +927,10 @@ class _EntryPagesBase(Cell):
         view = _view
         _title = "Create your account"
         _parts = _parts + [
-            self.app.Ui.text(view, "We mail you a link, with which you choose your password.")
+            self.app.Ui.text(
+                view,
+                "We mail you a link, with which you choose your password. If the address has an account, the link resets its password.",
+            )
         ]
         _request_link_form: Value = std.typed_new_form(
             None, "FormOfRequestLinkInput", _view["zone"]
@@ -933,7 +955,8 @@ class _EntryPagesBase(Cell):
                     [
                         (
                             self.app.Ui.notice(
-                                _view, "A link is on its way to you. It works for 30 minutes."
+                                _view,
+                                "A link is on its way to you. Only the newest link works, once, and for at most 30 minutes.",
                             )
                             if ops.eq(_view["done"], "request_link")
                             else None
@@ -983,7 +1006,8 @@ class _EntryPagesBase(Cell):
                     [
                         (
                             self.app.Ui.notice(
-                                _view, "A link is on its way to you. It works for 30 minutes."
+                                _view,
+                                "A link is on its way to you. Only the newest link works, once, and for at most 30 minutes.",
                             )
                             if ops.eq(_view["done"], "request_link")
                             else None
@@ -1056,7 +1080,7 @@ class _EntryPagesBase(Cell):
         )
         return self.app.Ui.page(
             _view,
-            "Log in with your old address" if ops.eq(back, "/email") else "Log in",
+            "Log in",
             ops.typed(
                 [
                     self.app.Ui.form(

@@ -77,6 +77,8 @@ PROGRAM = ProgramSpec(
         "Accounts.me": "Show the caller's account.",
         "Accounts.set_preferences summary": "Choose the language and the time zone of pages",
         "Accounts.set_preferences": "Choose the language and the time zone of pages.",
+        "Accounts.check_email_link summary": "Test the link to a new address without using it up",
+        "Accounts.check_email_link": "Test the link to a new address without using it up.",
         "Accounts.change_email summary": "Confirm a new address with its mailed link",
         "Accounts.change_email": "Confirm a new address with its mailed link.",
         "Orgs.create_org summary": "Create an organisation, which the caller owns",
@@ -113,6 +115,7 @@ PROGRAM = ProgramSpec(
     ),
     settings=(
         SettingSpec(name="OPERATORS", type="List<String>", default=("json", "[]")),
+        SettingSpec(name="SUPPORT_EMAIL", type="String?"),
         SettingSpec(name="SITE_URL", type="String?"),
         SettingSpec(name="MAIL_URL", type="String?", secret=True),
         SettingSpec(name="MAIL_FROM", type="String?"),
