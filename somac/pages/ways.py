@@ -4,10 +4,11 @@ The routes below a page, for its buttons and exports, repeat the way and have th
 """
 
 from collections.abc import Sequence
+from dataclasses import replace
 from typing import Any
 
 from ..frontend import nodes as n
-from ..frontend.ast_walk import walk
+from ..frontend.ast_walk import rewrite, walk
 from ..resolve.access.policies import BYPASS
 from ..resolve.access.tenant_scopes import WITHIN_TENANT
 from ..resolve.annotations.access_control import PUBLIC, REVEALS, ROLE, SIGNED, USER
@@ -69,7 +70,8 @@ class Way:
             return []
         if WITHIN_TENANT in names_in(guards):
             guards.append(s.let("_", builtin(WITHIN_TENANT, n.Unit())))
-        return [s.when(n.Bool(True), guards)]
+        # The way repeats these statements, and a node that is in two scopes resolves in only one.
+        return [rewrite(s.when(n.Bool(True), guards), replace)]
 
     def is_within_tenant(self) -> bool:
         """Return whether the goal is evidently confined to the tenant of the page's variable."""
