@@ -29,7 +29,8 @@ from tests.support.waiting import WAIT_SECONDS, wait_until
 pytestmark = [pytest.mark.slow, needs_browser]
 
 MAIN = ROOT / "examples/shop/main.cell"
-ANN, BUYER, WALT = (f"{name}@example.com" for name in ("ann", "buyer", "walt"))
+ANN, BOB, BUYER, WALT = (f"{name}@example.com" for name in ("ann", "bob", "buyer", "walt"))
+PASSWORD = "earl-grey-at-four"
 WEBHOOK_SECRET = "whsec_only-for-this-test"
 SIZES = {"phone": {"width": 390, "height": 844}, "desktop": {"width": 1280, "height": 800}}
 
@@ -47,8 +48,8 @@ class _Responding(BaseHTTPRequestHandler):
     def do_GET(self):
         self.reply("text/html", f"<main>Provider: {self.path}</main>")
 
-    def reply(self, content_type, text):
-        self.send_response_only(200)
+    def reply(self, content_type, text, status=200):
+        self.send_response_only(status)
         self.send_header("Content-Type", content_type)
         self.end_headers()
         self.wfile.write(text.encode())
@@ -64,10 +65,9 @@ class _Responding(BaseHTTPRequestHandler):
         else:
             self.server.may_confirm.wait(WAIT_SECONDS)
             status = 200
+        outcome = {"status": "succeeded"} if status == 200 else {}
         with suppress(ConnectionError):  # the attempt has timed out
-            self.send_response_only(status)
-            self.send_header("Content-Length", "0")
-            self.end_headers()
+            self.reply("application/json", json.dumps(outcome), status)
 
 
 class Visitor:
@@ -121,7 +121,8 @@ class Visitor:
 
     def mailed_path(self, words, to=ANN):
         """Return the path of the link in the mail with these words, which a node prints."""
-        mail = re.compile(rf"Mail to {to}: .*{words}.* http://localhost:8080(/[^\s\"]*)")
+        ports = "|".join(node.url.rpartition(":")[2] for node in self._nodes)
+        mail = re.compile(rf"Mail to {to}: .*{words}.* http://localhost:(?:{ports})(/[^\s\"]*)")
         return wait_until(lambda: mail.search("".join(node.log for node in self._nodes)), words)[1]
 
     def check_layout(self, name):
@@ -186,25 +187,61 @@ def pay(node, order, amount):
     assert node.request("POST", "/api/webhooks/pay", notice, signature).status == 200
 
 
-def sign_up(ann):
-    ann.open("/login")
-    ann.check_layout("login")
-    ann.press("Sign up, or reset your password")
-    ann.submit(email=ANN)
-    ann.check_layout("link")
-    link = ann.mailed_path("Choose your password")
+def open_account_link(visitor, words, email, check_path):
+    link = visitor.mailed_path(words, email)
     # A link works once the job that has sent it commits.
-    check = urljoin(ann.page.url, "/api/password-links/check")
-    data = {"email": ANN, "token": link.partition("token=")[2]}
-    wait_until(lambda: ann.page.request.post(check, data=data).ok, "the link works")
-    ann.open(link)
-    ann.check_layout("password")
-    ann.submit(password="earl-grey-at-four")
-    ann.press("New organisation")
-    ann.submit(name="Acme")
+    check = urljoin(visitor.page.url, check_path)
+    data = {"email": email, "token": link.partition("token=")[2]}
+    wait_until(lambda: visitor.page.request.post(check, data=data).ok, "the link works")
+    visitor.open(link)
+    return link
+
+
+def sign_up(visitor, email):
+    visitor.open("/login")
+    visitor.check_layout("login")
+    visitor.press("Sign up, or reset your password")
+    visitor.submit(email=email)
+    visitor.check_layout("link")
+    link = open_account_link(visitor, "Choose your password", email, "/api/password-links/check")
+    visitor.check_layout("password")
+    visitor.submit(password=PASSWORD)
+    visitor.open(link)
+    expect(visitor.page.get_by_role("alert")).to_contain_text("The link is used up")
+    expect(visitor.page.get_by_role("link", name="Get a new link")).to_be_visible()
+    visitor.open("/")
+
+
+def invite_a_member(ann, bob, event):
+    ann.open(event.partition("/events")[0] + "/members")
+    ann.press("Invite a member")
+    ann.submit(email=BOB)
+    ann.check_layout("members")
+    assert bob.mailed_path("lasts 7 days", BOB) == "/"
+    sign_up(bob, BOB)
+    bob.press("Accept")
+    bob.press("Summer gig")
+    bob.press("Orders")
+    assert "CSV" not in bob.text()
+    search_orders(bob, "#A-000002")
+    bob.check_layout("orders-of-member")
+
+
+def change_address(bob):
+    bob.open("/account")
+    bob.check_layout("account")
+    bob.press("Change address")
+    address = "robert@example.com"
+    bob.submit(email=address, password=PASSWORD)
+    open_account_link(bob, "Confirm your new address", address, "/api/me/email-links/check")
+    bob.check_layout("email")
+    bob.submit()
+    assert address in bob.text()
 
 
 def set_up_event_in_berlin(ann, node):
+    ann.press("New organisation")
+    ann.submit(name="Acme")
     events = ann.path
     ann.press("New event")
     ann.check_layout("new-event")
@@ -222,6 +259,7 @@ def set_up_event_in_berlin(ann, node):
     ann.check_layout("home")
 
     ann.open(event)
+    ann.check_layout("empty-event")
     ann.press("New quota")
     ann.submit(name="Hal", size="10")
     ann.press("Edit", row="Hal")
@@ -251,32 +289,34 @@ def keep_the_currency(ann, event):
     assert "Takings 50.00 EUR" in ann.text()
 
 
+def search_orders(visitor, query):
+    with visitor.page.expect_navigation():
+        visitor.page.locator("[name$=q]:not([type=hidden])").fill(query)
+        visitor.page.locator("[name$=q]:not([type=hidden])").press("Enter")
+    assert visitor.row("A-0000").count() == 1
+
+
 def find_an_order(ann):
     ann.press("Orders")
-    with ann.page.expect_navigation():
-        ann.page.locator("[name=q]").fill("A-000002")
-        ann.page.locator("[name=q]").press("Enter")
-    assert ann.row("A-0000").count() == 1
+    search_orders(ann, "2")
     ann.press("A-000002")
     assert re.search(r"Placed \S+ \S+ CES?T", ann.text())
     return ann.path
 
 
 def refund_in_every_state(ann, order, provider):
-    def refund(*statuses):
-        provider.statuses += statuses
-        ann.press("Refund")
-        assert "its tickets are cancelled" in ann.text()
-        ann.submit(amount="25.00")
-
-    refund(402)
+    provider.statuses.append(402)
+    ann.press("Refund")
+    assert "its tickets are cancelled" in ann.text()
+    ann.submit(amount="25.00")
     assert ann.mailed_path("25.00 EUR has failed") == order
     ann.wait_for_row(order, "Failed")
     assert "the buyer has not received it" in ann.text("[role=alert]")
     assert "Refunded 0.00 EUR" in ann.text()
     ann.check_layout("order-failed")
 
-    refund(500, 402)
+    provider.statuses += [500, 402]
+    ann.press("Retry")
     assert ann.mailed_path("25.00 EUR may have been paid") == order
     ann.wait_for_row(order, "Unknown")
     assert "Refunded 0.00 EUR Refund unconfirmed 25.00 EUR" in ann.text()
@@ -284,7 +324,7 @@ def refund_in_every_state(ann, order, provider):
     ann.press("Record outcome")
     ann.submit(outcome="Not paid out")
 
-    refund()
+    ann.press("Retry")
     assert ann.row("Requested").count() == 1
     assert "Refunded 0.00 EUR" in ann.text()
     provider.may_confirm.set()
@@ -339,6 +379,10 @@ def take_an_offer_and_pay(ann, event, guest, node):
     assert node.request("POST", "/api/shop/gig/waitlist", waiter).status == 202
     node.request("DELETE", f"/api/my/carts/{cart['id']}", None, {"X-Secret": cart["secret"]})
 
+    ann.press("Waiting list")
+    assert ann.row(WALT).count() == 1
+    ann.check_layout("waiting-list")
+
     purchase = follow_link(guest, "A seat for Summer gig", WALT)
     guest.check_layout("guest-offer")
     guest.press("Take the seat")
@@ -366,7 +410,7 @@ def test_an_organiser_sells_and_refunds(browser, package, tmp_path, request, sto
     ):
         context.set_default_timeout(WAIT_SECONDS * 1000)
         ann = Visitor(context.new_page(), nodes)
-        sign_up(ann)
+        sign_up(ann, ANN)
         event = set_up_event_in_berlin(ann, nodes[-1])
         withdraw_a_voucher(ann, nodes[-1])
         buy_ticket(nodes[0], "Bea")
@@ -374,6 +418,11 @@ def test_an_organiser_sells_and_refunds(browser, package, tmp_path, request, sto
         keep_the_currency(ann, event)
         refund_in_every_state(ann, find_an_order(ann), provider)
         read_the_totals(ann, event)
+        with browser.new_context(viewport=SIZES["desktop"]) as other_context:
+            other_context.set_default_timeout(WAIT_SECONDS * 1000)
+            bob = Visitor(other_context.new_page(), nodes)
+            invite_a_member(ann, bob, event)
+            change_address(bob)
 
         # The guest's tab shares Ann's cookies, as when an organiser tries her own shop.
         guest = Visitor(context.new_page(), nodes)
@@ -383,4 +432,4 @@ def test_an_organiser_sells_and_refunds(browser, package, tmp_path, request, sto
         assert guest.text("h1") == "Order A-000002"
         context.clear_cookies(name="purchase_secret")
         guest.open(refunded)
-        assert guest.text("[role=alert]") == "Open the link in your mail to see this page."
+        assert "needs the link in your mail" in guest.text("[role=alert]")

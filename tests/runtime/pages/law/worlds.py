@@ -61,6 +61,8 @@ SHOP = World(
         refunds.set(90 + org, { id: 90 + org, org, order, payment, amount: 5, state: Unknown })
         Payments.total_refunds(order)
     }
+    let failed = { ...Payments.stored_refund(92), id: 93, state: Failed }
+    refunds.set(failed.id, failed)
     Events.create_event(1, { slug: "draft", name: marked(50), starts: utc_now() + 30d })
     let gig = Events.stored(1)
     let seat = (products.values |> find(p => p.event == 1)) ?? fail(500, "no product")
@@ -72,7 +74,7 @@ SHOP = World(
     let place = { id: 83, org: 1, event: 1, product: seat.id }
     Waitlist.offer(gig, seat, { ...place, email: "w@example.com", joined: utc_now() })
     let hash = sha256("mailed")
-    links.set(hash, { hash, org: 1, event: 1, purchase: 84, expires: gig.starts })
+    links.set(hash, { hash, org: 1, event: 1, purchase: 84, issued: utc_now() })
     """,
     _USERS | {user: ["buyer"] for user in _PURCHASES},
     _HINTS
