@@ -19,7 +19,7 @@ from typing import NamedTuple
 
 ROOT = Path(__file__).resolve().parents[1]
 PROGRAMS = [
-    ("examples/shop/main.cell", "sale_starts < event", "sale_starts <= event"),
+    ("examples/shop/main.cell", "sale_starts < sale_end", "sale_starts <= sale_end"),
     ("bench/proofs/warehouse/main.cell", "quantity > line.shipped", "quantity > line.shipped + 1"),
     ("bench/proofs/leave/main.cell", "days + balance.carried >=", "days + balance.carried >"),
     ("examples/helpdesk/main.cell", "change.assignee == () ||", "change.assignee != () &&"),
