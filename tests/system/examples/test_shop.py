@@ -65,6 +65,8 @@ def without_guards(folder):
     for file in (folder / "lib").glob("*.cell"):
         text = file.read_text("utf-8")
         routes += re.findall(r'\[\s*(GET|POST|DELETE) "(/my/[^"]+)"', text)
+        # With public routes, the checker asks whether only the caller's cart is meant.
+        text = text.replace("on close(cart: Cart) {", "on close(cart: Cart) [per_user] {")
         file.write_text(text.replace("role(buyer)", "public"), "utf-8")
     listed = ", ".join(f'("{method}", "/api{x.replace("{id}", "ID")}")' for method, x in routes)
     (folder / "tests/strangers.cell").write_text(STRANGERS.replace("ROUTES", f"[{listed}]"))
