@@ -44,11 +44,7 @@ HARMLESS = {
     "a checked bypass": in_notes("""on export(req: Request, org: Int) [GET "/x", bypass_policies] {
         require Orgs.is_member(org, req.user) else 404 "none"
         notes.values |> filter(n => n.org == org) }"""),
-    "a field": (
-        MAIN,
-        "author: String\n",
-        "author: String, editor: String?, pinned: Bool = false\n",
-    ),
+    "a field": (MAIN, "author: String,", "author: String, editor: String?, pinned: Bool = false,"),
     "an event": after_edit('publish("edited", note) [row notes[id]]'),
     "a job": after_edit("later show_note(id) [row notes[id]]"),
     "a policy's title": (MAIN, "authors and admins change", "writers change"),
