@@ -134,7 +134,7 @@ class _Load:
         app, layouts = self._app, self._checks.layouts
         tables = [(table.name, layout) for table, layout in layouts.items()]
         rules = [constraint.digest for constraint in app.rules.constraints] if app.rules else []
-        types = msgspec.json.encode(app.spec.types), self._row_types
+        types = msgspec.json.encode(app.spec.types.without_translations()), self._row_types
         folder = self._loader.folder or _private_folder(_digest(self._loader.identity))
         path = folder / f"{_FILE}{_digest((VERSION, tables, rules, types))}"
         for other in folder.glob(f"{_FILE}*"):

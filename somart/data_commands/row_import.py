@@ -210,7 +210,8 @@ class _Step:
 
     def describe(self) -> None:
         spec = self._app.spec
-        self.response = ImportResponse(self._declared, spec.types, spec.manifest.serve.max_body)
+        types = spec.types.without_translations()
+        self.response = ImportResponse(self._declared, types, spec.manifest.serve.max_body)
         schema = schema_of(spec)
         self.response.schema = digest_of(schema)
         self.response.migrations = {cell: schema.migrations.get(cell, 0) for cell in schema.cells}

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Callable, Iterator, Mapping, Sequence
-from dataclasses import field
+from dataclasses import field, replace
 from functools import cache
 from typing import Any, NamedTuple
 
@@ -241,6 +241,10 @@ class StoredTypes(Frozen):
     @property
     def streams_files(self) -> bool:
         return any(options.is_streamed for options in (self.wire or {}).values())
+
+    def without_translations(self) -> StoredTypes:
+        """Return the types in a form that can be encoded as JSON."""
+        return replace(self, catalogues={}, typed_messages=())
 
     def label(self, owner: str, member: str) -> str:
         """Return the name of a field or a variant on a page."""

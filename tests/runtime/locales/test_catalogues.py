@@ -215,3 +215,14 @@ def test_every_sentence_that_reaches_a_page_has_a_translation():
     missing = [x for x in texts if x not in german.messages and not german.matched(x)]
     assert len(texts) > 60
     assert missing == []
+
+
+@pytest.mark.slow
+def test_the_data_commands_work_on_a_program_with_a_catalogue(catalogue):
+    Path("app.cell").rename("main.cell")
+    Path("soma.toml").write_text('[package]\nname = "bills"\n')
+    call_soma("words", "main.cell", "de").check()
+    Path("owners.jsonl").write_text('{"key": 1, "value": "Ann"}\n')
+    Path("bills.csv").write_text("id,stage,list_cost,owner\n1,Open,2.50,1\n")
+    for name in "owners.jsonl", "bills.csv":
+        assert "1 row" in call_soma("import", ".", name).check().output
