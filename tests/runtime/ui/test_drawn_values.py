@@ -45,6 +45,10 @@ def test_a_record_has_tables_pairs_and_files_in_its_notation(served):
     assert SITE["manual"]["content"][:12] not in page.source
 
 
+def test_a_history_does_not_claim_that_an_operator_has_created_a_row(served):
+    assert shown(served, "/pieces").texts(".ui-history strong")[-1] == "Created or restored"
+
+
 def test_display_writes_records_and_maps_as_text():
     program = """
 cell type Line { unit_cost: Decimal [places(2), currency(code)], code: String, due: Date? }

@@ -136,7 +136,7 @@ class Notes(_NotesBase):
     async def export_org(self, req: Value, org: int) -> Value:
         """on export_org(req: Request, org: Int) — main.cell"""
         if not await self.app.Orgs.is_admin(org, ops.entry(req, "user")):
-            raise ops.rejected(403, "Only admins can export.")
+            raise ops.rejected(403, "This download is for admins.")
         std.end_access_check()
         rows: list[Value] = self.soma_query_export_org_rows(org)
         return self.soma_query_export_org_notes(rows)
