@@ -170,8 +170,9 @@ def test_a_call_from_the_thread_of_the_app_is_rejected(orders: ProgramSpec) -> N
 def test_closing_waits_for_calls_in_flight(orders: ProgramSpec) -> None:
     app = open_app(orders, None)
     with ThreadPoolExecutor(1) as threads:
+        earlier_tasks = app.portal._nursery.child_tasks
         resting = threads.submit(app.Orders.rest, 50)
-        while not app.portal._calls:
+        while app.portal._nursery.child_tasks <= earlier_tasks and not resting.done():
             os.sched_yield()
         app.close()
         app.close()  # closing twice is harmless

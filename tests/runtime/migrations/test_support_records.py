@@ -103,7 +103,7 @@ def test_untyped_fields_keep_their_types_and_ephemeral_edits_stay_off_the_disk(t
     put = 'on put() { rows.set("k", { n: 1, zip: "01", tags: [1] }) }'
     with opened(shop(slots, put), tmp_path) as app:
         call(app, "put")
-        save(app, "k", n="2", zip="02", tags='[1, "fleeting"]')
+        save(app, "k", n="2", zip="02", tags=["List", [["Int", "1"], ["String", "fleeting"]]])
         assert stored(app, "rows") == {"k": {"n": 2, "zip": "02", "tags": [1, "fleeting"]}}
         assert history(app, "k") == [("olga", "1", "2")]
     assert not any(b"fleeting" in file.read_bytes() for file in tmp_path.glob("soma.db*"))
