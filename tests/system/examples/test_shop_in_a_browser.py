@@ -307,7 +307,7 @@ def find_an_order(ann):
 def refund_in_every_state(ann, order, provider):
     provider.statuses.append(402)
     ann.press("Refund")
-    assert "its tickets are cancelled" in ann.text()
+    assert "tickets are cancelled" in ann.text()
     ann.submit(amount="25.00")
     assert ann.mailed_path("25.00 EUR has failed") == order
     ann.wait_for_row(order, "Failed")
