@@ -84,8 +84,9 @@ class ReportTrial:
         self._twin = Twin(self._spec, place)
         async with self._twin.running():
             for user, roles in self._users.items():
-                login = json.dumps({"user": user, "roles": roles})
-                await self._twin.send(user, "POST", "/law/login", login)
+                login = json.dumps({"user": user, "roles": roles, "claims": {}})
+                response = await self._twin.send(user, "POST", "/law/login", login)
+                assert response.status == 200, response.body
             seeded = await self._twin.send("ann", "POST", "/law/seed")
             assert seeded.status == 200, seeded.body
             for step in range(steps):
