@@ -310,3 +310,33 @@ def test_a_damaged_table_does_not_keep_a_failed_commit_visible_in_another(tmp_pa
         with pytest.raises(SomaError, match="damaged"):
             damaged.visible()
         engine.close()
+
+
+@pytest.mark.parametrize("changes", [{"new": 2}, dict.fromkeys(map(str, range(100)))])
+def test_a_commit_that_discovers_damage_stays_whole(tmp_path, monkeypatch, changes):
+    indexed = IndexedTable(tmp_path, 0, [])
+    engine, healthy_table = indexed.engine, indexed.earlier_table
+    healthy_table.ready()
+    indexed.commit(dict.fromkeys(map(str, range(300)), 1))
+    engine.flush()
+    writes = {healthy_table: TableWrites(), indexed.table: TableWrites()}
+    writes[healthy_table].put("first", TableEntry(2))
+    for key, value in changes.items():
+        writes[indexed.table].put(key, value and TableEntry(value))
+
+    def discover_damage(database, table, *query, select=Database._select):
+        if table is healthy_table:
+            return select(database, table, *query)
+        raise database.mark_damaged(table, "a page is unreadable")
+
+    with monkeypatch.context() as patch:
+        patch.setattr(Database, "_select", discover_damage)
+        engine.flush(engine.commit(LocalCommit(engine.hints(), writes)))
+    with pytest.raises(SomaError, match="damaged"):
+        indexed.table.visible()
+    engine.close()
+    reopened = IndexedTable(tmp_path, 0, [])
+    reopened.earlier_table.ready()
+    assert reopened.earlier_table.has("first")
+    assert [*map(reopened.table.has, changes)] == [*map(bool, changes.values())]
+    reopened.engine.close()

@@ -11,7 +11,6 @@ collisions.
 
 from collections import OrderedDict
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
-from contextlib import suppress
 from itertools import compress
 from operator import attrgetter, itemgetter
 from typing import Any, NamedTuple, Protocol
@@ -170,7 +169,9 @@ class DiskTable:
         """Whether expired entries remain to be deleted."""
         self._number, self._reserved = stored if numbers is None else numbers
         """The counts of visible keys (including undeleted expired ones) and of reserved keys."""
-        self._needs_recount = self._closed = False
+        self._count_failure: SomaError | None = None
+        """The failed read since which those counts are unknown."""
+        self._closed = False
         self.cached = len(entries) * size
         cache.large[name] = self
         cache.add_size(self, self.cached)
@@ -241,8 +242,8 @@ class DiskTable:
 
     def visible(self) -> int:
         """See `Table.visible`."""
-        if self._needs_recount:
-            self._recount()
+        if self._count_failure is not None:
+            raise self._count_failure.with_traceback(None)
         if not self.has_expiry_backlog:
             return self._number
         return self._number - self._rows.count_expired(self.now, self._unstored)
@@ -334,11 +335,15 @@ class DiskTable:
         """
         bucket = _bucket(key)
         clean = self._clean[bucket]
-        before = (key in clean and not self._ends) or self.has(key)
-        if self._moments:
-            for moment in self._moments:
-                moment.note(key, self.entry(key) if before else None)
-        change, left = (entry is not None) - before, not before and self._has_expired_entry(key)
+        try:
+            before = (key in clean and not self._ends) or self.has(key)
+            if self._moments:
+                for moment in self._moments:
+                    moment.note(key, self.entry(key) if before else None)
+            left = not before and self._has_expired_entry(key)
+        except SomaError as error:  # the commit has changed other rows, and must stay whole
+            before, left, self._count_failure = False, False, error
+        change = (entry is not None) - before
         if key == self._missing:
             self._missing = None
         if is_reserved_key(key):
@@ -366,7 +371,10 @@ class DiskTable:
     def delete_page(self, keys: Sequence[Key]) -> bool:
         """Do `write` for the deletions of unreserved keys, unless it `needs_deleted_rows`."""
         unstored, clean, former = self._unstored, self._clean, self._former
-        deleted = self._rows.count_of([key for key in keys if key not in unstored])
+        try:
+            deleted = self._rows.count_of([key for key in keys if key not in unstored])
+        except SomaError as error:  # see `write`
+            deleted, self._count_failure = len(keys), error
         deleted += sum(map(bool, map(unstored.get, keys)))
         self._number -= deleted
         for key in keys:
@@ -416,14 +424,11 @@ class DiskTable:
         self._listed.clear()
         self._missing = None
         self._stamps = [revision] * _BUCKETS
-        self._needs_recount = True
-        with suppress(SomaError):  # it is damaged, but the other tables must still be rolled back
-            self._recount()
-
-    def _recount(self) -> None:
-        self._number, self._reserved = self._rows.count()
-        self._ends = self._earliest_expiry(0)
-        self._needs_recount = False
+        try:
+            self._number, self._reserved = self._rows.count()
+            self._ends = self._earliest_expiry(0)
+        except SomaError as error:  # it is damaged, but the other tables must still be rolled back
+            self._count_failure = error
 
     # --- row cache --------------------------------------------------------------------------------
 
