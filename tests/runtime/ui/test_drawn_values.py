@@ -131,12 +131,10 @@ def test_a_misplaced_note_is_an_error(tmp_path, field, message):
     assert message in result.out + result.err
 
 
-def test_an_unknown_address_is_a_page_with_a_header_for_a_browser(served):
+def test_an_unknown_address_is_a_page_with_a_way_out_for_a_browser(served):
     page = shown(served, "/nothing")
-    assert (page.status, page.texts("header, h1")) == (
-        404,
-        ["shop.example", "There is no such page."],
-    )
+    assert page.status == 404
+    assert page.texts("header, h1, a") == ["There is no such page.", "To the start page"]
     assert "error" in served.ask("GET", "/nothing").json
 
 
