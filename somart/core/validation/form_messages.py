@@ -147,10 +147,10 @@ def skipped_time_error(zone: str) -> FormError:
 
 
 def conflict(theirs: Sequence[Segment]) -> FormError:
-    """Describe the value that somebody else has stored while the user was changing it too."""
+    """Describe the value that was stored, by anyone, while the user was changing it too."""
     if not theirs:
-        return FormError("conflict", "Somebody else has cleared this. Save again to keep yours.")
-    advice = "Somebody else has changed this. Save again to replace their version"
+        return FormError("conflict", "This was cleared meanwhile. Save again to keep yours.")
+    advice = "This was changed meanwhile. Save again to replace that version"
     segments = [Segment(f"{advice}: "), *theirs]
     return FormError("conflict", "".join(segment.text for segment in segments), segments)
 

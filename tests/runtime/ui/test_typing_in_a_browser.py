@@ -153,7 +153,7 @@ def test_back_after_a_failed_save_has_the_text_and_finds_a_conflict(node, page):
     expect(control(page, "notes")).to_have_value("Mine")
     expect(page.get_by_label("Part")).to_have_value("Bolt M117")
     save(page)
-    expect(page.locator(".ui-error")).to_contain_text("their version: Theirs")
+    expect(page.locator(".ui-error")).to_contain_text("that version: Theirs")
     save(page)
     (bill,) = stored(node)
     assert (bill["title"], bill["notes"], bill["price"]) == ("Wall", "Mine", "1.5")

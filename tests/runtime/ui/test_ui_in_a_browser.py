@@ -124,7 +124,7 @@ def test_a_conflict_shows_both_values(node, page):
     node.request("PATCH", f"/api/jobs/{job['id']}", {"owner": 2, "urgent": True})
     page.get_by_label("Owner").select_option("3")
     press(page, "Save")
-    expect(page.locator(".ui-error")).to_contain_text("their version: <i>Part</i> 2")
+    expect(page.locator(".ui-error")).to_contain_text("that version: <i>Part</i> 2")
     expect(page.get_by_label("Owner")).to_have_value("3")
     press(page, "Save")
     assert stored(node, job) == job | {"owner": 3, "urgent": True}

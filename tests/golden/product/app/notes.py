@@ -97,7 +97,7 @@ class Notes(_NotesBase):
             self.app.codecs.without_nulls(stored, ("created", "edited")),
             self.app.codecs.without_nulls(expected, ("created", "edited")),
         ):
-            raise ops.rejected(409, "Somebody else has changed this note.")
+            raise ops.rejected(409, "This note was changed meanwhile.")
         return await self.save_edit(
             id_,
             stored,
