@@ -1,3 +1,3 @@
 """The version of Soma. The compiler, the runtime and pyproject.toml all read it from here."""
 
-VERSION = "0.9.0"
+VERSION = "0.10.0"
