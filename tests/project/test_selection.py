@@ -10,6 +10,8 @@ from tests.support import forked
 from tests.support.durations import (
     BUDGET_SECONDS,
     TURNS,
+    cost_of,
+    listed_cases,
     read_durations,
     slow_cases,
     slow_turns,
@@ -100,6 +102,32 @@ def test_the_budget_goes_to_other_files_and_functions_before_further_cases():
     assert chosen == {"t/a.py::g", "t/b.py::f", *(f"t/a.py::f[{n}]" for n in range(3))}
 
 
+def test_a_files_setup_counts_once_and_keeps_its_cases_in_one_turn():
+    served = {f"t/served.py::f[{number}]" for number in range(9)}
+    durations = dict.fromkeys(served, 1) | {"t/served.py": 900, "t/plain.py::f": 2}
+    assert slow_cases(durations, budget=902) == served
+    assert slow_cases(durations, budget=911) == set()
+    assert [turn for turn in slow_turns(durations).values() if turn] == [served]
+
+
+def test_recording_charges_a_shared_fixture_to_its_file(tmp_path, outcomes):
+    (tmp_path / "test_it.py").write_text(
+        "import pytest, time\n"
+        "@pytest.fixture(scope='module')\n"
+        "def built():\n"
+        "    end = time.process_time() + 1.1\n"
+        "    while time.process_time() < end: pass\n"
+        "def test_first(built): pass\n"
+        "def test_second(built): pass\n"
+        "def test_apart(): pass\n"
+    )
+    outcomes("--record-durations")
+    lines = (tmp_path / "durations.txt").read_text().splitlines()[1:]
+    recorded = {name: float(seconds) for seconds, name in map(str.split, lines)}
+    assert recorded.pop("test_it.py") >= 1.1
+    assert recorded == {"test_it.py::test_first": 0.1, "test_it.py::test_second": 0.1}
+
+
 def test_recording_counts_child_processes_and_keeps_what_it_has_not_measured(tmp_path, outcomes):
     (tmp_path / "test_it.py").write_text(
         "import subprocess, sys\n"
@@ -138,7 +166,7 @@ def test_the_turns_partition_the_committed_slow_cases_and_cost_the_same():
     durations = read_durations()
     turns = slow_turns(durations).values()
     assert sorted(case for turn in turns for case in turn) == sorted(slow_cases(durations))
-    costs = [sum(durations[case] for case in turn) for turn in turns]
+    costs = [cost_of(turn, durations) for turn in turns]
     assert len(costs) == TURNS
     assert max(costs) < 1.01 * min(costs)
 
@@ -151,10 +179,10 @@ def test_no_case_comes_near_its_timeout(pytestconfig):
 
 def test_the_committed_durations_give_the_main_part_every_subject_within_its_budget():
     durations = read_durations()
-    chosen = durations.keys() - slow_cases(durations)
-    assert sum(durations[case] for case in chosen) <= BUDGET_SECONDS + 0.1
+    chosen = listed_cases(durations) - slow_cases(durations)
+    assert cost_of(chosen, durations) <= BUDGET_SECONDS + 0.1
     subjects = set().union(*map(subjects_of, chosen))
-    assert subjects == set().union(*map(subjects_of, durations))
+    assert subjects == set().union(*map(subjects_of, listed_cases(durations)))
     assert {
         ("tests/system/model", "postgres"),
         ("tests/system/model", "raft"),
