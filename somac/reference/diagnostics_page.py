@@ -1,9 +1,10 @@
-"""Generator of docs/reference/diagnostics.md, the index of the compiler's diagnostics."""
+"""Generator of docs/reference/diagnostics.md, the introduction to the compiler's diagnostics."""
 
-from ..check.codes import CODES, INTRODUCTION
+from ..check.codes import INTRODUCTION
+
+_CATALOGUE = "The [catalogue of diagnostics](../../somac/check/diagnostics.md) explains all codes."
 
 
 def diagnostics_page() -> str:
-    """Return the page, which has the code and the title of each diagnostic."""
-    entries = "".join(f"* {info.code}: {info.title}\n" for info in CODES.values())
-    return f"{INTRODUCTION}\n## Codes\n\n{entries}"
+    """Return the page, which has the catalogue's introduction and a link to its entries."""
+    return f"{INTRODUCTION}\n{_CATALOGUE}\n"

@@ -184,7 +184,7 @@ WITHOUT_OPENING_EXAMPLE = {
     "benchmarks.md": "its commands take many minutes, and their results vary",
     "builtins.md": "it is generated, and test_builtins.py runs the example of each entry",
     "cheat-sheet.md": "the whole page is one project, which its last commands test",
-    "diagnostics.md": "it is a generated list of codes",
+    "diagnostics.md": "it introduces a catalogue, whose entries have the examples",
     "editors.md": "its commands need an editor, and tests/compiler/editors runs them",
     "glossary.md": "it defines words",
     "limitations.md": "it lists what is absent",
