@@ -101,6 +101,27 @@ class Step:
     def known(self) -> list[Alternatives]:
         return self.call.known_at(self.position)
 
+    @cached_property
+    def policies(self) -> list[RowPolicy]:
+        """The policies that it evaluates for a single row."""
+        program, name = self.call.program, self.operation.name
+        if name in (*LISTINGS, "len") or self.is_exempt:
+            return []
+        operations = {READ}
+        if self.acts:
+            operations = {READ, name} if name == "delete" else {"insert", "update"}
+        return [
+            policy
+            for slot in slots_at(program, self.operation)
+            for policy in restricting(program, slot, writes=True)
+            if operations.intersection(policy.operations)
+        ]
+
+    @cached_property
+    def is_exempt(self) -> bool:
+        """Whether it runs without policies."""
+        return any(map(is_exempt, self.running))
+
     @property
     def acts(self) -> bool:
         return bool(self.operation.effects & ACTIONS)
@@ -178,19 +199,10 @@ class CallShapes:
                     self._shapes.staged(listing, frozenset(), selected)
         return self._shapes.last_stages
 
-    def passed_policies(self, steps: Iterable[Step]) -> Iterator[RowPolicy]:
-        """Yield the policies that some steps evaluate for a single row."""
-        for step in steps:
-            name = step.operation.name
-            if name in (*LISTINGS, "len") or any(map(is_exempt, step.running)):
-                continue
-            operations = {READ}
-            if step.acts:
-                operations = {READ, name} if name == "delete" else {"insert", "update"}
-            for slot in slots_at(self.program, step.operation):
-                for policy in restricting(self.program, slot, writes=True):
-                    if operations.intersection(policy.operations):
-                        yield policy
+
+def passed_policies(steps: Iterable[Step]) -> list[RowPolicy]:
+    """Return the policies that some steps evaluate for a single row, each of them once."""
+    return list({id(policy): policy for step in steps for policy in step.policies}.values())
 
 
 def _has_run(code: CallEvaluator, body: Body) -> bool:

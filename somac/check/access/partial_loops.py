@@ -30,6 +30,7 @@ from .call_shapes import (
     implies,
     is_ownership,
     is_privilege,
+    passed_policies,
     restricted_entries,
 )
 from .condition_shapes import CALLER, INPUT, ITEM, KEY, ROW, Alternatives, Atom, Listing
@@ -75,7 +76,8 @@ def _loops_of(program: Program, body: Body) -> list[PartialLoop]:
         for step in (step for step in call.steps if step.acts):
             for loop, items in step.position.loops:
                 for listing in call.shape(items).listings:
-                    loops += _View(call, _Use(loop, listing, step.position, step)).faults()
+                    if _is_restricted(program, listing):
+                        loops += _View(call, _Use(loop, listing, step.position, step)).faults()
     return loops
 
 
@@ -90,8 +92,13 @@ def _totals_of(program: Program, body: Body) -> list[PartialLoop]:
     if not _may_miss_rows(program, body) or adds_no_check(program, body):
         return []
     call = call_shapes(program, body)
-    views = (_View(call, use) for use in _totals(call))
+    views = (_View(call, use) for use in _totals(call) if _is_restricted(program, use.listing))
     return [*view.faults() for view in views if view.privileges]
+
+
+def _is_restricted(program: Program, listing: Listing) -> bool:
+    """Return whether a policy may hide some of the rows that are listed."""
+    return bool(restricting(program, listing.slot)) and not any(map(is_exempt, listing.running))
 
 
 def _may_miss_rows(program: Program, entry: Body) -> bool:
@@ -157,7 +164,7 @@ class _View:
         atoms = use.listing.stages | s.atoms_in(*known)
         self._filters = [atom for atom in atoms if atom.under(ITEM)]
         others = [step for step in call.steps if not step.is_in(use.loop)]
-        passed = (alternatives_of(call.program, x) for x in call.passed_policies(others))
+        passed = (alternatives_of(call.program, x) for x in passed_policies(others))
         self._facts = [s.ALWAYS, *known, *passed]
         self.privileges = privileges(call.program, known)
         if not (self.privileges or any(step.acts and step.operation.slot for step in others)):
@@ -166,7 +173,7 @@ class _View:
     def _policies_of_writes(self) -> Iterator[Alternatives]:
         """Yield the policies without which the call does nothing at all."""
         # A loop without rows never meets a role's policy, so the call succeeds for anybody.
-        for policy in self._call.passed_policies(step for step in self._call.steps if step.acts):
+        for policy in passed_policies(step for step in self._call.steps if step.acts):
             yield frozenset(
                 frozenset(atom for atom in atoms if not is_privilege(atom))
                 for atoms in alternatives_of(self._program, policy)
@@ -174,8 +181,6 @@ class _View:
 
     def faults(self) -> Iterator[PartialLoop]:
         entry, (loop, listing, position, _) = self._call.entry, self._use
-        if any(map(is_exempt, listing.running)):
-            return
         per_user = tuple(filter(is_per_user, (entry, *listing.running, *position.running)))
         for policy in restricting(self._program, listing.slot):
             if not self._sees_all(policy):

@@ -16,7 +16,6 @@ from ...frontend.program import Program
 from ...resolve.access.absence_checks import ACTIONS, AbsenceCheck, absence_checks, deciding_reads
 from ...resolve.access.defeated_checks import is_accepted, is_row_of_run
 from ...resolve.access.policies import RowPolicy, restricting, slots_at
-from ...resolve.access.rights import is_exempt
 from ...resolve.annotations.access_control import PUBLIC
 from . import condition_shapes as s
 from .call_shapes import (
@@ -28,6 +27,7 @@ from .call_shapes import (
     implies,
     is_ownership,
     is_privilege,
+    passed_policies,
 )
 from .condition_shapes import CALLER, INPUT, ITEM, KEY, ROW, Alternatives, Atom
 from .value_shapes import LISTINGS, alternatives_of
@@ -62,7 +62,7 @@ def partial_reads(program: Program) -> Iterator[PartialRead]:
         call = call_shapes(program, entry)
         for step in call.steps:
             check = by_node.get(id(step.operation.node))
-            if check is None or any(map(is_exempt, step.running)):
+            if check is None or step.is_exempt:
                 continue
             if policy := _Read(call, step, check.read.slot, optional).hiding_policy():
                 yield PartialRead(check, step.operation.node, policy)
@@ -81,12 +81,12 @@ class _Read:
     def __init__(self, call: CallShapes, step: Step, slot: n.Slot, optional: set[int]) -> None:
         self._program, self._call, self._step, self._slot = call.program, call, step, slot
         self._is_keyed = bool(step.operation.args)
-        self._checked = [
+        self._checked = {
             other
             for other in call.steps
-            if id(other.operation.node) not in optional and not any(map(is_exempt, other.running))
-        ]
-        self._passed = list(call.passed_policies(self._checked))
+            if id(other.operation.node) not in optional and not other.is_exempt
+        }
+        self._passed = passed_policies(self._checked)
         passed = (alternatives_of(call.program, policy) for policy in self._passed)
         self._facts = [_Fact(x) for x in (s.ALWAYS, *step.known, *call.known, *passed)]
 
@@ -138,7 +138,7 @@ class _Read:
         filters = [test for test in tests if test.under(ITEM)]
         parents = [
             _Fact(alternatives_of(self._program, of_parent), parent)
-            for parent in self._parents(filters)
+            for parent in {id(slot): slot for slot in self._parents(filters)}.values()
             for of_parent in restricting(self._program, parent)
         ]
         selection = _Selection(policy, filters, self._is_keyed, bool(parents))
@@ -150,9 +150,9 @@ class _Read:
         for test in (test for test in filters if _is_selecting(test)):
             referred = [slot for column, slot in self._references() if column in test.paths]
             for step in self._call.steps:
-                if step is self._step or any(map(is_exempt, step.running)):
+                if step is self._step or step.is_exempt:
                     continue
-                is_required = any(step is other for other in self._checked)
+                is_required = step in self._checked
                 for slot in slots_at(self._program, step.operation):
                     is_source = id(slot) in test.slots and slot is not self._slot
                     if is_source or (is_required and _is_lookup_of(step, slot, test, referred)):

@@ -26,7 +26,7 @@ from ...resolve.annotations.access_control import SIGNED, names_of
 from ...resolve.code.bodies import handler_body
 from ...resolve.web.served_handlers import is_served
 from . import condition_shapes as s
-from .call_shapes import Step, call_shapes, is_ownership, writes_to
+from .call_shapes import Step, call_shapes, is_ownership, passed_policies, writes_to
 from .condition_shapes import CALLER, INPUT, KEY, ROW, Alternatives, Atom
 from .insertions import is_new
 from .privileges import ROLES, is_administrative
@@ -242,7 +242,7 @@ class _Guards:
         absent = (x for x in s.atoms_in(*step.known) if x.is_negated and _is_presence(x))
         is_insertion = not step.args[1:] or is_new(step.args[0])
         is_insertion = is_insertion or any(id(self._grant.slot) in x.slots for x in absent)
-        for policy in call.passed_policies(certain):
+        for policy in passed_policies(certain):
             if policy.slot is self._grant.slot and policy.operations == ("insert",):
                 if is_insertion:
                     yield policy
