@@ -27,7 +27,6 @@ from .tenants import unmarked_slots
 
 def check_policy_gaps(context: CheckContext) -> Iterator[Diagnostic]:
     """Report the gaps, if the program has any policy, and each needless `[per_user]`."""
-    yield from _needless_annotations(context)
     if policies := policies_of(context.program):
         unmarked = {id(slot) for _, slot, _ in unmarked_slots(context.program)}
         for cell in (cell for cell in context.program.all_cells if cell.kind != "test"):
@@ -37,6 +36,7 @@ def check_policy_gaps(context: CheckContext) -> Iterator[Diagnostic]:
         yield from _untyped_claims(context, policies)
         yield from _ignored_callers(context.program)
         yield from _open_writes(context.program)
+    yield from _needless_annotations(context)
 
 
 def _needless_annotations(context: CheckContext) -> Iterator[Diagnostic]:

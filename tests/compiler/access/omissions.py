@@ -2,10 +2,13 @@
 
 import re
 from enum import Enum
+from functools import cached_property
 from pathlib import Path
 from typing import NamedTuple
 
 from somac.check import check
+from somac.check.context import CheckContext
+from somac.check.passes import PROGRAM_PASSES, check_policies, check_route_access, check_tenant
 from somac.frontend import nodes as n
 from somac.frontend.ast_walk import walk
 from somac.frontend.diagnostics import Severity
@@ -21,6 +24,9 @@ from somac.verify.access_table.recording import table_of
 from somac.verify.access_table.table_file import read_access_file
 
 KINDS = ("guard", "policy", "tenant", "persistent")
+_ACCESS_PASSES = (check_route_access, check_tenant, check_policies)
+"""The passes that report most omissions. They take a small part of the time of all."""
+
 _GUARD = re.compile(r"(?<=[\[,\s])(user|(role|signed)\([^)]*\))(?=\s*[,\]])")
 
 
@@ -82,7 +88,6 @@ class Project:
         self.main = next(x for x in (folder / "main.cell", folder / "app.cell") if x.exists())
         self._manifest, _ = load_manifest(str(self.main))
         self._original = self._load().program
-        self._known = {error.message for error in self._errors(self._original)}
         self._recorded = read_access_file(self.main)
         self.has_edits = False
 
@@ -98,7 +103,11 @@ class Project:
             return Outcome.SAME if is_same else Outcome.ACCEPTED
         if kind == "guard" and _keeps_rules(program, self._original):
             return Outcome.SAME
-        if errors := [x for x in self._errors(program) if x.message not in self._known]:
+        if self._has_lasting_error(program):
+            return Outcome.ERROR
+        # Otherwise the access file decides, and the costly rest of the check could add nothing.
+        needs_check = kind == "guard" or self._recorded is None
+        if needs_check and (errors := self._new_errors(program)):
             self.has_edits = any(error.edits for error in errors)
             return Outcome.ERROR
         if self._recorded is None:
@@ -112,6 +121,28 @@ class Project:
 
     def _load(self):
         return load(self.main, parser=cached_parse)
+
+    def _has_lasting_error(self, program):
+        """Return whether a pass about access has a new error that `soma fix` does not edit."""
+        errors = self._access_errors(program)
+        return any(not x.edits and x.message not in self._known_access_errors for x in errors)
+
+    def _new_errors(self, program):
+        errors = self._errors(program)
+        return errors and [error for error in errors if error.message not in self._known_errors]
+
+    @cached_property
+    def _known_access_errors(self):
+        return {error.message for error in self._access_errors(self._original)}
+
+    @cached_property
+    def _known_errors(self):
+        return {error.message for error in self._errors(self._original)}
+
+    def _access_errors(self, program):
+        context = CheckContext(program, self._manifest, warns=False)
+        for find in filter(PROGRAM_PASSES.__contains__, _ACCESS_PASSES):
+            yield from (item for item in find(context) if item.severity is Severity.ERROR)
 
     def _errors(self, program):
         reported = check(program, self._manifest, warns=False)

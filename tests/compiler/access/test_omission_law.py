@@ -17,7 +17,7 @@ from tests.support.paths import ROOT
 pytestmark = pytest.mark.slow
 
 EXAMPLES = sorted(path.parent.name for path in (ROOT / "examples").glob("*/soma.toml"))
-PARTS = {"examples/shop": 4, "examples/rentals": 8}
+PARTS = {"examples/shop": 2, "examples/rentals": 8}
 """The number of cases that share the omissions of a large project, to stay within the timeout."""
 IN_SOAK = ("examples/rentals",)
 
