@@ -18,8 +18,8 @@ from ..base.log_escaping import escape_controls, printable
 from ..base.secret_text import mask_printed, mask_text
 from ..base.url_credentials import without_secret_parameters, without_url_paths
 from ..context import trace_context
-from ..context.call_context import CAUSE, ENTITY, CallContext
-from ..txn.transaction import CURRENT
+from ..context.call_context import ENTITY, CallContext
+from ..txn.transaction import CURRENT, current_call
 from .log_format import (
     ERROR,
     INFO,
@@ -240,7 +240,7 @@ def _quoted(user: str) -> str:
 def _context_fields() -> Fields:
     """Return the current trace, handler and entity, where known, as log fields."""
     trace, transaction = trace_context.CURRENT.get(), CURRENT.get(None)
-    cause = CAUSE.get() if transaction is None else transaction.cause
+    cause = current_call()
     return {
         "trace": None if trace is None else trace.id,
         "handler": None if cause is None else f"{cause.cell}.{cause.handler}",

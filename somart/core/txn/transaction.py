@@ -31,6 +31,13 @@ lazy from .eviction_cursor import EvictionCursor
 
 CURRENT: ContextVar[Transaction] = ContextVar("somart_transaction")
 
+
+def current_call() -> CallContext | None:
+    """Return the context of the running call. An inline call has it only in its transaction."""
+    transaction = CURRENT.get(None)
+    return CAUSE.get() if transaction is None else transaction.cause
+
+
 _MISSING: Any = sentinel("_MISSING")
 SESSION: Key = "session"
 _NO_WRITES = (

@@ -3,9 +3,9 @@
 from collections.abc import Callable
 from functools import partial
 
-from ..context.call_context import CAUSE
 from ..errors import invalid_value, type_error
 from ..model.wire_form import BODY_LAYOUT, Layout, WireForm
+from ..txn.transaction import current_call
 from ..values import Value
 from ..values.markup import is_markup
 from ..values.media_types import is_json
@@ -66,7 +66,7 @@ def checked_result(kind: Type, handler: str, result: Value, direction: Direction
 
 def _is_helper(handler: str) -> bool:
     """Return whether a handler's result goes to another handler, which may be about to store it."""
-    cause = CAUSE.get()
+    cause = current_call()
     return cause is None or cause.handler != handler
 
 

@@ -1,5 +1,6 @@
 """A form with a `_key` takes effect once."""
 
+import re
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
@@ -100,6 +101,34 @@ def exercise(nodes):
     # This route rejects a guest before it reads the body.
     assert "<dd>Typed</dd>" in Visitor(first.ask).post("/uploads", fields).body
     assert first.get("/gone").status == 303
+
+
+DRAWN_FORMS = """
+cell Forms [user] {
+    memory { marks: Map<Int, String> }
+    on log_in(name: String) [POST "/login", public] { sign_in(name, []) }
+    on drawn() [GET "/form"] { markup("{hidden_fields()}") }
+    on mark(req: Request) [POST "/one"] { marks.set(1, req.user) }
+    on mark_all(req: Request) [POST "/each"] {
+        let user = req.user
+        each 1 id in [1, 2] { marks.set(id, user) }
+    }
+}
+"""
+
+
+@pytest.mark.slow
+def test_a_drawn_form_is_only_for_the_user_who_saw_it(tmp_path):
+    (program := tmp_path / "app.cell").write_text(DRAWN_FORMS)
+    with ServedNode(tmp_path, "a", "", program=program) as node:
+        ann, bob = Visitor(sender_of(node.wait_ready())), Visitor(sender_of(node))
+        ann.keep_session(ann.post("/login", {"name": "ann"}))
+        bob.keep_session(bob.post("/login", {"name": "bob"}))
+        # A handler runs inline only once its slots and its session are known.
+        for target in ("/one", "/each") * 2:
+            fields = {"_key": re.search("value='(.*?)'", ann.get("/form").body)[1]}
+            assert "another account" in bob.post(target, fields).body
+            assert ann.post(target, fields).status == 200
 
 
 @pytest.mark.slow

@@ -73,6 +73,11 @@ class FormSubmit:
         keyed = (hmac.digest(secret, self._secret, "sha256") for secret in keys)
         self._fingerprints = [hmac.digest(each, content, "sha256").hex() for each in keyed]
 
+    def check_user(self) -> None:
+        """Raise SomaError if the form was drawn for another user."""
+        if is_of_other_user(self._key, self._user):
+            raise rejected(409, _OTHER_USER)
+
     def once(
         self, body: Callable[..., Any], status: int, policies: Policies | None
     ) -> Callable[..., Any]:
@@ -84,8 +89,7 @@ class FormSubmit:
                 if policies and any(await fetched(policies.hidden, protected_rows(record))):
                     raise _resent(_SENT)
                 return self._replayed(transaction, record)
-            if is_of_other_user(self._key, self._user):
-                raise rejected(409, _OTHER_USER)
+            self.check_user()
             if policies:
                 policies.track_rows()
             value = body(*args)

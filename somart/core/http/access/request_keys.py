@@ -54,7 +54,10 @@ class RequestKeys:
             once = self._store.idempotent
             exchange.once = partial(once, identity=identity, status=status, policies=policies)
         elif submit := self._form_submit(exchange, caller.user):
-            exchange.once = partial(submit.once, status=status, policies=policies)
+            if submit.has_key:
+                exchange.once = partial(submit.once, status=status, policies=policies)
+            else:
+                submit.check_user()
 
     def after_sign_out(self, exchange: Exchange) -> Body | None:
         """Return a body that repeats a form's response, if that may have ended its own session."""
@@ -62,11 +65,10 @@ class RequestKeys:
         if token is None or self._gate.csrf_reason(exchange.handler.info, exchange.request):
             return None
         submit = self._form_submit(exchange, token.session.user)
-        return None if submit is None else submit.after_sign_out()
+        return submit.after_sign_out() if submit and submit.has_key else None
 
     def _form_submit(self, exchange: Exchange, user: str | None) -> FormSubmit | None:
         request = exchange.request
         if self._store is None or not may_have_key(request):
             return None
-        submit = FormSubmit(self._store, request, exchange.handler.info, user, self._secrets)
-        return submit if submit.has_key else None
+        return FormSubmit(self._store, request, exchange.handler.info, user, self._secrets)

@@ -2,12 +2,12 @@
 
 import secrets
 
-from ...context.call_context import CAUSE
+from ...txn.transaction import current_call
 from ...validation.submission_keys import bound_key
 
 
 def new_form_key() -> str:
     """Return a value for the hidden field `_key`, bound to the caller. Nothing is stored."""
-    cause = CAUSE.get()
+    cause = current_call()
     caller = None if cause is None else cause.origin
     return bound_key(secrets.token_urlsafe(18), None if caller is None else caller.user)
