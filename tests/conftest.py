@@ -61,6 +61,14 @@ def seeded_random(request):
 
 
 @pytest.fixture(scope="module", autouse=True)
+def frozen_survivors():
+    """Exempt what outlives a module from later collections, which would each take seconds."""
+    yield
+    gc.collect()
+    gc.freeze()
+
+
+@pytest.fixture(scope="module", autouse=True)
 def no_data_in_the_repository():
     """Fail the module that leaves a data directory behind, not all the later ones that find it."""
     yield
