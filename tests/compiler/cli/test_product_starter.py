@@ -35,4 +35,4 @@ def test_every_property_is_proved_or_enforced(project):
 
 def test_its_tests_pass_and_mail_is_retried(project):
     (project / "tests" / "outage.cell").write_text(OUTAGE)
-    assert "25 passed, 0 failed" in run_soma("test", cwd=project).check().out
+    assert "26 passed, 0 failed" in run_soma("test", cwd=project).check().out
