@@ -70,7 +70,13 @@ def choose_store(
         )
     if spec is None:
         return choice
-    has_local = url is not None and bool(parts.load("postgres").local_data(spec))
+    local = [] if url is None else parts.load("postgres").local_data(spec)
+    has_local = bool(local)
+    if has_local and on_platform and data is None:
+        raise SomaError(
+            f"{local[0]} would be lost at each deploy, because it is `local` and a platform's disk "
+            "is erased: remove `local`, or pass --data DIR on a persistent volume"
+        )
     if database is not None and data is None and not has_local:
         return choice  # no directory is named or opened
     if url is None and not named and any(map(has_durable_data, spec.all_cells)):

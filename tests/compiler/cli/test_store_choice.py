@@ -7,6 +7,7 @@ from pathlib import Path
 import pytest
 
 from somart import SomaError
+from somart.core.node.store_choice import choose_store
 from somart.embedded import open_app
 from tests.support.commands import call_soma
 from tests.support.programs import compile_text
@@ -209,3 +210,13 @@ def test_checking_commands_and_their_calls_leave_the_configured_store_alone(proj
 )
 def test_an_eval_that_runs_nothing_fails(words, message):
     assert message in refusal("eval", *words)
+
+
+def test_a_platform_needs_a_volume_for_durable_local_slots(project):
+    os.environ["DATABASE_URL"] = CLOSED
+    durable = compile_text(WITH_LOCAL)
+    with pytest.raises(SomaError, match=r"slot 'Counter\.seen' would be lost.*--data DIR"):
+        choose_store(durable, on_platform=True)
+    assert choose_store(durable, "volume", on_platform=True).data == Path("volume")
+    cache = compile_text(WITH_LOCAL.replace("[local]", "[ephemeral, local]"))
+    assert choose_store(cache, on_platform=True).database.secret == CLOSED
