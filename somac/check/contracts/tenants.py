@@ -33,6 +33,7 @@ def check_tenant(context: CheckContext) -> Iterator[Diagnostic]:
     if tenant := tenant_of(context.program):
         yield from _role_errors(context, tenant)
         yield from _open_grants(context, tenant)
+        yield from _slots_without_roles(context.program, tenant)
         yield from (_unmarked_slot(*unmarked) for unmarked in unmarked_slots(context.program))
         yield from _leftover_rows(context, tenant)
 
@@ -79,6 +80,18 @@ def _open_grants(context: CheckContext, tenant: Tenant) -> Iterator[Diagnostic]:
             who = "its roles" if slot.tenant and slot.tenant.roles else "every member"
             problem = f"{who} could write '{slot.name}', which holds {content}"
             fix = f'say who may: `policy "…" [{missing}] for row in {slot.name} {{ … }}`'
+            yield tenant_error(slot, problem, fix)
+
+
+def _slots_without_roles(program: Program, tenant: Tenant) -> Iterator[Diagnostic]:
+    """Report the slots that are wholly open to a role which another slot admits to some rows."""
+    policies = policies_of(program)
+    if (role := next((*policy.node.admits for policy in policies), None)) is None:
+        return
+    for slot in (policy.slot for policy in policies if policy.node.of_tenant):
+        if slot is not tenant.slot and slot.tenant and not slot.tenant.roles:
+            problem = f"'{slot.name}' is open to every role, including {role.span.text}"
+            fix = f"name those that use all its rows: `tenant({tenant.field_of(slot)}, roles(…))`"
             yield tenant_error(slot, problem, fix)
 
 

@@ -15,9 +15,9 @@ cell type Bill { id: Int, org: Int, note: String }
 cell Books [user] {
     memory {
         orgs: Map<Int, String>
-        members: Map<(Int, String), Role> [tenant(_key[0])]
+        members: Map<(Int, String), Role> [tenant(_key[0], roles(Clerk))]
         bills: Map<Int, Bill> [tenant(org, roles(Clerk))]
-        remarks: Map<Int, Bill> [tenant(org)]
+        remarks: Map<Int, Bill> [tenant(org, roles(Clerk, Author, Reader))]
     }
     tenant org in orgs { members[(org, caller.user)] }
     policy "fixed firms" [write] for name in orgs { false }

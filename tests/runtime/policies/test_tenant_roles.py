@@ -125,6 +125,7 @@ def test_roles_are_formatted_like_other_arguments():
     ("old", "new", "problem"),
     [
         ("org, roles(Admin, Member)", "org", "is not limited to some roles"),
+        ("_key[0], roles(Admin))", "_key[0])", "'members' is open to every role"),
         ("Admin, Member)", "Admin, Member), custom_policies", "only the policies of 'jobs' decide"),
         ("Admin, Member)", "Admin, Membr)", "Membr"),
         ("Admin, Member)", 'Admin, "member")', "String"),
@@ -201,9 +202,9 @@ def test_the_search_finds_a_check_that_a_role_cannot_see(soma_on, policy_faults_
     cell A [user] {
         memory {
             orgs: Map<Int, String>
-            members: Map<(Int, String), Role> [tenant(_key[0])]
+            members: Map<(Int, String), Role> [tenant(_key[0], roles(Admin, Customer))]
             bans: Map<(Int, String), Bool> [tenant(_key[0], roles(Admin))]
-            posts: Map<Int, Int> [tenant(_value)]
+            posts: Map<Int, Int> [tenant(_value, roles(Admin, Customer))]
         }
         tenant org in orgs { members[(org, caller.user)] }
         policy "fixed" [write] for name in orgs { false }

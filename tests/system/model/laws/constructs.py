@@ -739,8 +739,10 @@ def tenants(program, rng):
     role = rng.choice(["seats[(team, caller.user)]", "seats.has((team, caller.user))"])
     program.declarations.append(f"cell type Chore {{ team: {kind}, parent: Int? }}")
     program.add_slot("teams", f"Map<{kind}, Int>", cell="Teams")
-    program.add_slot("seats", f"Map<({kind}, String), String>", "tenant(_key[0])", cell="Teams")
     has_roles = "has" not in role
+    all_roles = ', roles("owner", "guest")' if has_roles else ""
+    seats = f"Map<({kind}, String), String>"
+    program.add_slot("seats", seats, f"tenant(_key[0]{all_roles})", cell="Teams")
     tenant = 'tenant(team, roles("owner"))' if has_roles else "tenant(team)"
     program.add_slot("chores", "Map<Int, Chore>", tenant, "references(parent -> chores)")
     if has_roles:
@@ -761,7 +763,7 @@ def tenants(program, rng):
     options = {"access": "user, bypass_policies", "cell": "Teams"}
     program.add_route("PUT found_team", {**REQUEST, "team": kind}, body, **options)
     program.add_route("GET team_rows", {}, "return [«teams.keys», «chores.values»]")
-    program.add_slot("tallies", f"Map<{kind}, Int>", "tenant(_key)")
+    program.add_slot("tallies", f"Map<{kind}, Int>", f"tenant(_key{all_roles})")
     program.add_slot("tallying", "Map<String, Bool>")
     program.add_section(
         f"""on _tally(team: {kind}) {{
