@@ -2,15 +2,17 @@
 
     policy "shown" for p in pages { p.published || p.author == caller.user }
 
-It names no operation, so any user may also overwrite a published page. See
+It names no operation, so any user may also overwrite a published page. On a tenant's slot with
+`custom_policies`, the test of the author is no barrier to an insert either. See
 design/access-control.md.
 """
 
 from collections.abc import Iterator
 from typing import NamedTuple
 
+from ...frontend.declarations.foreign_keys import KEY, VALUE, foreign_keys, type_at
 from ...frontend.declarations.policies import ANY_CALLER, READ, WRITES, named_operations
-from ...frontend.declarations.tenant_slots import has_custom_policies
+from ...frontend.declarations.tenant_slots import has_custom_policies, tenant_path
 from ...frontend.program import Program
 from ...resolve.access.policies import RowPolicy, policies_of
 from . import condition_shapes as s
@@ -70,6 +72,8 @@ def _fault(
     hiding = [x for x in policies if READ in x.operations] if operation != "insert" else []
     conditions = (_for_anybody(program, policy, operation) for policy in (*own, *hiding))
     is_open = any(map(_is_consistent, s.all_of(*conditions)))
+    if operation == "insert" and has_custom_policies(own[0].slot):
+        is_open = is_open or _trusts_the_author(program, own)
     return (suspects[0], False) if is_open else None
 
 
@@ -81,12 +85,39 @@ def _is_about_readers(program: Program, policy: RowPolicy) -> bool:
 
 def _for_anybody(program: Program, policy: RowPolicy, operation: str) -> Alternatives:
     """Return the alternatives on which a policy admits a stranger to an operation."""
-    alternatives = alternatives_of(program, policy)
-    if policy.node.of_changes:
-        alternatives = condition_of(program, policy, _OLD, _NEW).alternatives
+    alternatives = _alternatives(program, policy)
     return frozenset(
         atoms for atoms in alternatives if all(_may_hold(atom, operation) for atom in atoms)
     )
+
+
+def _alternatives(program: Program, policy: RowPolicy) -> Alternatives:
+    if policy.node.of_changes:
+        return condition_of(program, policy, _OLD, _NEW).alternatives
+    return alternatives_of(program, policy)
+
+
+def _trusts_the_author(program: Program, policies: list[RowPolicy]) -> bool:
+    """Return whether a stranger can insert a row into any tenant by naming themself in it."""
+    slot = policies[0].slot
+    for key in (*foreign_keys(cell) for cell in program.all_cells):
+        parent = key.parent(program) if key.slot is slot else None
+        if parent and tenant_path(parent) and not type_at(program, slot, key.path).optional:
+            return False  # only those who can read a parent can refer to it
+    # A caller who is the row's tenant is no stranger.
+    path = tenant_path(slot) or ""
+    field = "" if path == VALUE else f".{path}"
+    tenant_paths = {path.replace(KEY, s.KEY, 1), s.ROW + field, _NEW + field}
+
+    def is_no_barrier(atom: Atom) -> bool:
+        if atom.slots and not atom.is_negated:  # it may find an invitation for the row's user
+            return False
+        others = atom.paths - {s.USER}
+        is_authorship = atom.is_equality and others == atom.under(s.ROW, s.KEY) - tenant_paths
+        return _may_hold(atom, "insert") or bool(others and is_authorship)
+
+    alternatives = s.all_of(*(_alternatives(program, policy) for policy in policies))
+    return any(_is_consistent(atoms) and all(map(is_no_barrier, atoms)) for atoms in alternatives)
 
 
 def _may_hold(atom: Atom, operation: str) -> bool:

@@ -7,6 +7,7 @@ from ...frontend import nodes as n
 from ...frontend.declarations.absent_callers import claim_name
 from ...frontend.declarations.foreign_keys import CASCADE, KEY, VALUE, ForeignKey, foreign_keys
 from ...frontend.declarations.policies import ANY_CALLER, EXCEPT_CASCADE, READ
+from ...frontend.declarations.tenant_slots import has_custom_policies
 from ...frontend.diagnostics import Diagnostic
 from ...frontend.program import Program, slots_of
 from ...resolve.access.absence_checks import absence_checks, deciding_reads
@@ -97,9 +98,11 @@ def _open_writes(program: Program) -> Iterator[Diagnostic]:
                 f'policy "{name}" can hold whoever the caller is, so any user could {writes}'
                 f" rows of '{policy.slot.name}'"
             )
+            tested = "membership" if has_custom_policies(policy.slot) else "caller"
             fix = (
-                "keep that condition to `[read]`, and test the caller in every case of a `[write]`"
-                f" policy; if anybody may write, add `{ANY_CALLER}` to the policy's annotations"
+                f"keep that condition to `[read]`, and test the {tested} in every case of a"
+                f" `[write]` policy; if anybody may write, add `{ANY_CALLER}` to the policy's"
+                " annotations"
             )
             yield error("E553", "invalid_policy", message, policy.node, fix)
 

@@ -22,6 +22,7 @@ cell Sites [user] {
     on save(id: Int, page: Page) [PUT "/pages/{id}"] { pages.set(id, page) }
 }"""
 MEMBER = "orgs[p.org] == caller.user"
+AUTHOR = "p.author == caller.user"
 SHOWN = f"p.published || {MEMBER}"
 
 
@@ -38,6 +39,7 @@ def changes(marks, condition):
     return f"{marks and f'[{marks}]'} for old -> new in pages {{ {condition} }}"
 
 
+IN_A_FOLDER = "tenant(org, custom_policies), references(folder -> folders)"
 OWN_CHANGE = "(old == () || old.author == caller.user) && (new == () || new.author == caller.user)"
 
 
@@ -57,7 +59,12 @@ OWN_CHANGE = "(old == () || old.author == caller.user) && (new == () || new.auth
             [rows("read", SHOWN), changes("write", "old == () || old.author == caller.user")],
             ["E553"],
         ),
-        ([rows("read", SHOWN), changes("write", OWN_CHANGE)], []),
+        ([rows("read", SHOWN), changes("write", OWN_CHANGE)], ["E553"]),
+        ([rows("read", SHOWN), rows("write", AUTHOR)], ["E553"]),
+        ([rows("read", SHOWN), rows("write", f"{MEMBER} || ({AUTHOR} && !p.published)")], ["E553"]),
+        ([rows("read", SHOWN), rows("write, any_caller", AUTHOR)], []),
+        ([rows("read", SHOWN), rows("write", AUTHOR), rows("insert", MEMBER)], []),
+        ([rows("read", SHOWN), rows("write", f"{AUTHOR} && orgs[p.org] == p.author")], []),
         ([rows("read", SHOWN), rows("write", MEMBER)], []),
         ([rows("", SHOWN), rows("write", MEMBER)], []),
         ([rows("read, write, any_caller", SHOWN)], []),
@@ -79,10 +86,32 @@ def test_custom_policies_grant_only_the_writes_that_they_state(policies, codes):
         ("no_tenant", [rows("", "p.published && p.author == caller.user")], []),
         ("no_tenant", [rows("", "true")], []),
         ("tenant(org)", [rows("", "p.published || p.author == caller.user")], []),
+        (IN_A_FOLDER, [rows("read, write", AUTHOR)], []),
     ],
 )
 def test_a_condition_for_readers_opens_no_other_slot_for_writes(properties, policies, codes):
     assert codes_of(sites(properties, *policies)) == codes
+
+
+@pytest.mark.parametrize(
+    ("path", "condition"),
+    [
+        ("author", AUTHOR),
+        ("_key[0]", "key[0] == caller.user"),
+    ],
+)
+def test_a_user_who_is_the_tenant_needs_no_other_test(path, condition):
+    source = f"""cell type Page {{ author: String }}
+    cell Sites [user] {{
+        memory {{
+            users: Map<String, Int>
+            pages: Map<(String, Int), Page> [tenant({path}, custom_policies)]
+        }}
+        tenant name in users {{ name == caller.user }}
+        policy "fixed" [write] for age in users {{ false }}
+        policy "own" [read, write] for (key, p) in pages {{ {condition} }}
+    }}"""
+    assert codes_of(source) == []
 
 
 @pytest.mark.parametrize(
