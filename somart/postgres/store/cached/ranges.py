@@ -28,7 +28,7 @@ from ....core.storage.narrowing import Intersection, Substrings
 from ....core.storage.rows import Item, Key, TableEntry, is_reserved_key
 from ..layout.index_schema import NO_VALUE
 from ..layout.schema import VISIBLE
-from ..layout.table import PostgresTable, RowId, Write
+from ..layout.table import NEW_RECORDS, PostgresTable, RowId, Write
 from .folds import fold_query
 from .key_sets import decode_key_set, key_set_query, matching_query
 from .narrowed_ranges import EntryQuery, Page, key_query
@@ -110,6 +110,12 @@ class Request(NamedTuple):
 
 
 def key_request(table: PostgresTable, wanted: KeyRange, values: bool, now: int) -> Request:
+    if table.log:
+        # A repeated `append` draws another provisional key, so a request with one never recurs.
+        if wanted.after is not None and wanted.after > NEW_RECORDS:
+            wanted = wanted._replace(after=NEW_RECORDS)
+        if wanted.before is not None and wanted.before >= NEW_RECORDS:
+            wanted = wanted._replace(before=None)
     low = b"" if wanted.after is None else table.encode_key(wanted.after) + b"\0"
     high = b"\xff" if wanted.before is None else table.encode_key(wanted.before)
     bounds = low, high, wanted.limit, wanted.last

@@ -320,7 +320,7 @@ class PostgresReader:
     def _lookup(self, row: RowId) -> TableEntry | None:
         entry: TableEntry | None = self.reads.get(row, _MISSING)
         if entry is _MISSING:
-            if row[0].ids is not None:
+            if row[0].ids is not None or (row[0].log and row[1] >= NEW_RECORDS):
                 return None
             if self.holder is not None and self.holder.must_wait(row) and not self._has_seen(row):
                 held = Missing(self._queue_for, [(row[0], row[1])])
