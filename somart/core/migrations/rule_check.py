@@ -5,6 +5,7 @@ from functools import partial
 from typing import Any, NamedTuple, cast
 
 from ..base import limits
+from ..model.migration_spec import MigrationSpec
 from ..model.rule_spec import INVARIANT, RuleRead
 from ..storage.hints import hinted, yield_to_requests
 from ..storage.interface import Reader
@@ -17,7 +18,11 @@ lazy from ..rules.status import Status, advance, violations_text
 
 
 def affected_rules(cell: CellMigrations, done: int) -> list[Constraint]:
-    """Return the rules and foreign keys that read what the migrations after `done` change."""
+    """Return the constraints that read what the migrations after `done` change.
+
+    Invariants and `unique` are among them only for a slot that is rewritten. `Constraints` checks
+    those of other slots, row by row.
+    """
     rules: Rules | None = cast("Any", cell.cell.app).rules
     changes = list(_changes(cell, done))
     if not (rules and changes):
@@ -31,13 +36,24 @@ def affected_rules(cell: CellMigrations, done: int) -> list[Constraint]:
             for table, unchanged in changes
         )
 
-    # `Constraints` checks the invariants of slots, row by row.
-    return [
+    rewritten = {
+        cell.slots[step.target].table
+        for migration in _checked_migrations(cell, done)
+        for step in migration.rewrites
+        if step.kind in ("records", "keys") and step.target in cell.slots
+    }
+    affected = [
         constraint
         for constraint, rule in rules.declared.items()
-        if rule.kind != INVARIANT
+        if (rule.kind != INVARIANT or rewritten.intersection(constraint.tables))
         and any(is_changed(read) for part in rule.parts for read in part.reads)
     ]
+    return affected + [unique for unique in rules.unique if rewritten.intersection(unique.tables)]
+
+
+def _checked_migrations(cell: CellMigrations, done: int) -> list[MigrationSpec]:
+    pending = (migration for number, migration in cell.migrations.items() if number > done)
+    return [migration for migration in pending if not migration.skip_rules]
 
 
 def _changes(cell: CellMigrations, done: int) -> Iterator[tuple[str, set[str] | None]]:
@@ -47,9 +63,7 @@ def _changes(cell: CellMigrations, done: int) -> Iterator[tuple[str, set[str] | 
     """
     slots = {decl.name: decl.table for decl in cell.cell.soma_slots.values()}
     machines = {machine.decl.name: machine.decl.table for machine in cell.cell.soma_bound}
-    for migration in cell.migrations.values():
-        if migration.number <= done or migration.skip_rules:
-            continue
+    for migration in _checked_migrations(cell, done):
         for used in migration.backfill_slots:
             # While the cell serves, a backfill checks the rules with each row instead.
             if used.is_written and migration.number <= cell.offline:

@@ -147,6 +147,54 @@ def test_a_migration_that_violates_a_rule_does_not_serve(backend, step, rule, mo
     trio.run(migrate, backend, migrating(step, "[skip_rules]"))
 
 
+CONSTRAINED = """
+cell type Tag { name: String }
+cell Shop {
+    memory {
+        tags: List<Tag> [persistent, unique(name)]
+        invariant tags.list |> all(t => t.name != "")
+    }
+    memory {
+        sizes: Map<String, Int> [persistent]
+        invariant !sizes.has(_key) || len(_key) == sizes[_key]
+    }
+    SCALE(sizes)
+    on fill() { tags.append({ name: "a" })  tags.append({ name: "A" })  sizes.set("a", 1) }
+    on names() { tags.list |> map(t => t.name) }
+    // migration
+}"""
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("backend", "step", "violated"),
+    [
+        ("node", "convert tags(t: Tag) { { name: lowercase(t.name) } }", "unique"),
+        ("postgres", "convert tags(t: Tag) { { name: lowercase(t.name) } }", "unique"),
+        ("node", 'convert tags(t: Tag) { { name: replace(t.name, "a", "") } }', "invariant"),
+        ("node", 'convert keys sizes(key: String) { "size/{key}" }', "invariant"),
+    ],
+    indirect=["backend"],
+)
+def test_converted_lists_and_keys_satisfy_their_constraints(backend, step, violated, monkeypatch):
+    for name in ("DEPLOY_VANISHED", "DEPLOY_POLL", "MIGRATION_POLL", "MIGRATION_TAKEOVER"):
+        monkeypatch.setattr(limits, f"{name}_SECONDS", 0.05)
+
+    async def call(handler, steps=""):
+        migration = f"migrate 1 {{ {steps} }}" if steps else ""
+        async with backend.deploy(CONSTRAINED.replace("// migration", migration)) as shop:
+            return await shop(handler)
+
+    trio.run(call, "fill")
+    with pytest.raises(ExceptionGroup) as raised:
+        trio.run(call, "names", step)
+    assert raised.group_contains(SomaError, match=f"leaves {violated}.* violated by")
+    assert trio.run(call, "names") == ["a", "A"]  # a rollback
+    valid = """convert tags(t: Tag) { { name: "#{t.name}" } }
+        convert keys sizes(key: String) { uppercase(key) }"""
+    assert trio.run(call, "names", valid) == ["#a", "#A"]
+
+
 def test_a_migration_is_not_blamed_for_fields_that_it_keeps(backend):
     trio.run(fill, backend, 40)
     noted = migrating('convert orders(o: Order) { { ...o, note: "old" } }')
