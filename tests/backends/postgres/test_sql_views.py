@@ -322,6 +322,19 @@ def test_an_enum_has_the_text_of_responses(start, sql):
     ]
 
 
+def test_an_enum_key_joins_with_a_field(start, sql):
+    source = """cell type Size { variants { Small, ExtraLarge = "xl" } }
+    cell Shop {
+        memory { prices: Map<Size, Int>  orders: Map<Int, Size> }
+        on fill() {
+            for size in [Small, ExtraLarge] { prices.set(size, 5)  orders.set(next_id(), size) }
+        }
+    }"""
+    start(("fill",), spec=compiled(source))
+    joined = sql("select p.key from shop_orders o join shop_prices p on p.key = o.value")
+    assert sorted(joined) == [("Small",), ("xl",)]
+
+
 def test_ordinary_values_need_no_plpgsql(start, sql):
     source = """cell type Status { variants { Open, Paid = "paid" } }
     cell type Row { total: Decimal, day: Date, at: DateTime?, tags: List<Status>, note: String }

@@ -233,7 +233,7 @@ def _select(
 def _slot_query(table: PostgresTable, slot: SlotSpec, types: StoredTypes) -> ViewSelect:
     declared = slot.declared
     row, where = declared.row, VISIBLE
-    columns = {"position": _POSITION} if table.log else {"key": KEY}
+    columns = {"position": _POSITION} if table.log else {"key": _key(declared.key, types)}
     if table.rules.timed:
         columns["written_at"] = f"{SCHEMA}._time(written)"
     if table.rules.ttl is not None:
@@ -249,6 +249,12 @@ def _slot_query(table: PostgresTable, slot: SlotSpec, types: StoredTypes) -> Vie
             columns[free_name(name, name, columns)] = _key_component(number, part, types)
     value = masked_value(parsed_value(row, types), slot.name, row, types)
     return _select(table, columns, value, where)
+
+
+def _key(declared: TypeName, types: StoredTypes) -> str:
+    """Return the expression of a key. An enum has the same name there as in other columns."""
+    named = types.is_enum(declared.name) and _typed(f"to_jsonb({KEY})", declared, types)
+    return f"coalesce({named}, {KEY})" if named else KEY
 
 
 def _key_component(number: int, declared: TypeName, types: StoredTypes) -> str:
