@@ -168,7 +168,7 @@ def test_a_conflict_is_in_the_words_and_the_notation_of_its_page(ann):
     theirs = {"lines": [line], "tax": "7.5", "starts": "2027-07-01T12:30:00Z"}
     ann.api("PUT", "/api/bills/1", BILL | theirs)
     errors = send(page, {"lines[0][qty]": "2", "tax": "1", "starts": "2027-01-01T00:00"}).errors
-    assert errors[""].startswith("Zeilen: Jemand anderes")
+    assert errors[""].startswith("Zeilen: Dies wurde inzwischen")
     assert {name: error.partition("ersetzen: ")[2] for name, error in errors.items()} == {
         "": "Teil Bolt M127, Menge 1, Einheit Stunde, Taxed Ja, Due 01.03.2027",
         "tax": "7,5",
