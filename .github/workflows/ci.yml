@@ -47,6 +47,14 @@ jobs:
           - test-slow TURN=6
           - test-slow TURN=7
           - test-slow TURN=8
+          - test-slow TURN=9
+          - test-slow TURN=10
+          - test-slow TURN=11
+          - test-slow TURN=12
+          - test-slow TURN=13
+          - test-slow TURN=14
+          - test-slow TURN=15
+          - test-slow TURN=16
     # .ci/run installs Debian's packages, and the fault tests create network namespaces and mounts.
     container:
       image: python:3.15-bookworm

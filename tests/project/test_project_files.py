@@ -56,7 +56,7 @@ def test_commits_select_every_turn_and_any_turn_can_be_repeated(tmp_path):
         environment[f"GIT_{role}_DATE"] = "2027-01-01T00:00:00Z"
     subprocess.run(["git", "init", "-q"], cwd=tmp_path, env=environment, check=True)
     selected = set()
-    for _ in range(20):
+    for _ in range(5 * TURNS):
         commit = ["git", "commit", "-q", "--allow-empty", "-m", "Change"]
         subprocess.run(commit, cwd=tmp_path, env=environment, check=True)
         selected.add(turn_of(tmp_path))

@@ -70,10 +70,10 @@ def test_a_sample_has_every_function(tmp_path, outcomes):
 def test_each_turn_has_the_main_part_and_its_own_slow_cases(tmp_path, outcomes):
     (tmp_path / "test_it.py").write_text(
         "import pytest\n"
-        "@pytest.mark.parametrize('n', range(12))\ndef test_costly(n): pass\n"
+        "@pytest.mark.parametrize('n', range(20))\ndef test_costly(n): pass\n"
         "def test_new(): pass\n"
     )
-    lines = [f"{9000 + n} test_it.py::test_costly[{n}]\n" for n in range(12)]
+    lines = [f"{9000 + n} test_it.py::test_costly[{n}]\n" for n in range(20)]
     (tmp_path / "durations.txt").write_text("".join(lines))
     main, slow = outcomes("--part=main"), []
     assert list(main) == ["costly[0]", "new"]
