@@ -382,6 +382,24 @@ def test_a_new_address_is_offered_only_if_it_can_be_confirmed(site, bob):
         expect(page.get_by_text(BOB)).to_be_hidden()
 
 
+def test_a_pasted_link_shows_its_own_address(site):
+    page = site.user("gus@example.com")
+    for email in "gus2@example.com", "gus3@example.com":
+        api(page, "POST", "/me/email-links", email=email, password=PASSWORD)
+        page.goto(site.confirmation_link(page, email))
+        expect(page.get_by_text(f"log in with {email}")).to_be_visible()
+
+
+def test_a_notice_is_not_repeated_by_a_reload(ann):
+    ann.goto(f"{new_org(ann)}/members")
+    press(ann, "Invite a member")
+    submit(ann, "Invite a member", {ADDRESS: "hans@example.com"})
+    expect(ann.get_by_role("status")).to_contain_text("on its way")
+    ann.reload()
+    expect(ann.get_by_text("hans@example.com")).to_be_visible()
+    expect(ann.get_by_role("status")).to_have_count(0)
+
+
 def test_a_reset_has_its_own_page_and_is_confirmed_by_mail(site):
     email = "rita@example.com"
     site.user(email)

@@ -266,6 +266,13 @@
     checkFragment(form, names, values).catch(() => {});
   }
 
+  /** Another link has been opened in this tab. What the page says may be about the earlier one. */
+  function reloadForFragment() {
+    if (!document.querySelector("form[data-fragment]") || !location.hash.includes("=")) return;
+    document.body.hidden = true;
+    location.reload();
+  }
+
   /** Show at once that a link is missing or used up. If this fails, the form's own route still tells. */
   async function checkFragment(form, names, values) {
     const alert = document.querySelector("[data-check]");
@@ -279,7 +286,7 @@
     const body = JSON.stringify(Object.fromEntries(values));
     const headers = { "Content-Type": "application/json", Accept: "application/json" };
     const response = await fetch(alert.dataset.check, { method: "POST", headers, body });
-    const isRejected = response.status >= 400 && response.status < 500 && ![422, 429].includes(response.status);
+    const isRejected = response.status >= 400 && response.status < 500 && ![401, 422, 429].includes(response.status);
     show(isRejected ? (await response.json()).error : "");
   }
 
@@ -628,11 +635,21 @@
     setTimeout(() => toast.remove(), NOTICE_TIME);
   }
 
+  /** Take a notice out of the address, or Back and a reload would repeat it when it is outdated. */
+  function forgetNotice() {
+    const pairs = location.search.slice(1).split("&");
+    const kept = pairs.filter(pair => !pair.startsWith("_done="));
+    if (kept.length === pairs.length) return;
+    const query = kept.length ? `?${kept.join("&")}` : "";
+    history.replaceState(null, "", location.pathname + query + location.hash);
+  }
+
   function fitToWidth() {
     fitTables();
     all(CHOICES).forEach(showWholeChoice);
   }
 
+  forgetNotice();
   fillFromFragment();
   settleDrafts();
   watchForms();
@@ -645,7 +662,7 @@
   fitToWidth();
   addEventListener("resize", fitToWidth);
   document.addEventListener("toggle", fitTables, true);
-  addEventListener("hashchange", fillFromFragment);
+  addEventListener("hashchange", reloadForFragment);
   addEventListener("load", placeFocus); // a browser moves the focus when it scrolls to the anchor
   addEventListener("load", repeatNotice);
 })();
