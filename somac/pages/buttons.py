@@ -59,7 +59,7 @@ _OUTCOME = "opening_outcome"
 _CREATED = 201
 _LONGEST_SUBJECT = 80
 _ROW_IS_GONE = "This no longer exists."
-_HAS_CHANGED = "This has changed since the page was loaded. Check it, and try again."
+_HAS_CHANGED = "This has changed since you first opened it. Check it, and try again."
 
 
 class LoweredButton:

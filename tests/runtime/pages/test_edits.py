@@ -56,7 +56,7 @@ cell Clinic [public, frame(berlin)] {
         button "Again" plan("Again", now)
     }
 }"""
-HAS_CHANGED = {"": "This has changed since the page was loaded. Check it, and try again."}
+HAS_CHANGED = {"": "This has changed since you first opened it. Check it, and try again."}
 
 
 @pytest.fixture
