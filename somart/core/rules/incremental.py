@@ -236,7 +236,7 @@ class IncrementalCheck:
         new = [one for one in dict.fromkeys(ids) if one not in self._tested]
         self._tested.update(new)
         if self._transaction.cascaded:
-            new = [one for one in walked(new) if not self._is_deleted(one)]
+            new = [item for item in walked(new) if not self._is_deleted(item)]
         condition = self._condition
         if new and condition.part.change:
             self._sums = self._sums or await fetched(self._written_rows)
@@ -373,7 +373,7 @@ class IncrementalCheck:
         referrers, size = Referrers(source, read), limits.RULE_FIRST_ROWS
         todo: list[tuple[Value, Any]] = [(target, None) for target in targets]
         while todo:  # in growing pages, as the first row usually decides
-            reads = [partial(referrers.page, *one, size) for one in todo]
+            reads = [partial(referrers.page, *start, size) for start in todo]
             pages = await fetched(lambda reads: gather(walked(reads)), reads)
             await self._follow(parent, source, [*rows for rows, _ in pages], test)
             todo = [(one[0], rest) for one, (_, rest) in zip(todo, pages, strict=True) if rest]

@@ -125,7 +125,8 @@ class Project:
     def _has_lasting_error(self, program):
         """Return whether a pass about access has a new error that `soma fix` does not edit."""
         errors = self._access_errors(program)
-        return any(not x.edits and x.message not in self._known_access_errors for x in errors)
+        lasting = (error for error in errors if not error.edits)
+        return any(error.message not in self._known_access_errors for error in lasting)
 
     def _new_errors(self, program):
         errors = self._errors(program)

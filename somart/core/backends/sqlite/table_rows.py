@@ -153,12 +153,12 @@ class SqlRows:
         """See `RowStore`."""
         table = self._table
         try:
-            found = self._file.select(table, self._one, (key,), self._is_overlaid)
+            rows = self._file.select(table, self._one, (key,), self._is_overlaid)
         except UnicodeEncodeError:
             return None  # no stored key has a lone surrogate
-        if not found:
+        if not rows:
             return None
-        _, stored, tag, written, expires = found[0]
+        _, stored, tag, written, expires = rows[0]
         value = self._reveal(table, key, tag, stored)
         return CachedRow(value, written, expires, size_of(tag, stored))
 
