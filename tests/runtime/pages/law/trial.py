@@ -34,7 +34,8 @@ _TURNED_AWAY = "Others edit items."
 class World(NamedTuple):
     """The code that fills a program, its users with their roles, and values worth typing.
 
-    Some users have `claims`, and `mailed` has the addresses to which no page links.
+    Some users have `claims`, and `mailed` has the addresses to which no page links. A page
+    outside any tenant may also show what the routes in `bypassing` return to its user.
     """
 
     seed: str
@@ -42,6 +43,7 @@ class World(NamedTuple):
     hints: dict[str, list]
     claims: Mapping[str, dict] = frozendict()
     mailed: tuple[str, ...] = ()
+    bypassing: tuple[str, ...] = ()
 
 
 class Place(NamedTuple):
@@ -189,7 +191,12 @@ class Trial:
             slots = (await self._forms.send(place.user, "GET", "/law/visible")).json["slots"]
             if shown.document.select_one(".ui-history"):
                 slots = self._with_earlier_versions(slots)
-            allowed |= sights.visible_marks(slots, self._project.tenant_at(place.address))
+            tenant = self._project.tenant_at(place.address)
+            allowed |= sights.visible_marks(slots, tenant)
+            if tenant is None:
+                for route in self._project.world.bypassing:
+                    revealed = await self._forms.send(place.user, "GET", route)
+                    allowed.update(MARK.findall(revealed.body))
         self.counts["texts"] += sights.check_text(shown, allowed)
         self.counts["responses"] += 1
         return shown

@@ -39,6 +39,7 @@ STARTER = World(
     """,
     _USERS,
     _HINTS,
+    bypassing=("/api/invitations",),  # an invitation names its organisation to an outsider
 )
 
 _PURCHASES = {"unpaid": 81, "cart": 82, "offer": 83}
