@@ -49,12 +49,12 @@ class InlineCalls:
         try:
             if not passes_at_once(exchange, site.admission.routing_steps):
                 return None
-            if (handler := exchange.handler) is NO_HANDLER:
+            if (handler := exchange.handler) is NO_HANDLER or handler.info.rate_limits:
                 return None
             ready = site.calls.bound(handler.cell, handler.info.name, request.method)
             if not self._app.may_start(ready):
                 return None
-            if not passes_at_once(exchange, site.admission.handler_steps):
+            if not passes_at_once(exchange, site.admission.inline_steps):
                 return None
         except REJECTIONS:
             return None

@@ -30,8 +30,9 @@ def with_entries(entries: Value, *pairs: Value) -> dict[str, Value]:
 
 def set_entries(entries: dict[str, Value], pairs: Sequence[Value]) -> dict[str, Value]:
     """Set keys to the values that follow them in `pairs`, in place, and return `entries`."""
-    for i in range(0, len(pairs) - 1, 2):
-        entries[text(pairs[i])] = pairs[i + 1]
+    items = iter(pairs)
+    for key in items:
+        entries[key if type(key) is str else text(key)] = next(items)
     return entries
 
 
